@@ -7,7 +7,6 @@ a built-in drill uses are stable.
 from __future__ import annotations
 
 from kubedrill import inspect
-from kubedrill._compat.api_names import Engine, EngineOff, LeftOut, Map
 from kubedrill.addons import manager as addon_manager
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
@@ -160,8 +159,6 @@ __all__ = [
     "Docker",
     "Drain",
     "DropForward",
-    "Engine",
-    "EngineOff",
     "EtcdSnapshot",
     "FailoverCheck",
     "Fault",
@@ -185,11 +182,9 @@ __all__ = [
     "Lab",
     "Leader",
     "Leaders",
-    "LeftOut",
     "LoseMember",
     "LoseQuorum",
     "ManageAddOns",
-    "Map",
     "MissingPrerequisite",
     "Node",
     "NodeSnapshot",

@@ -108,8 +108,3 @@ class NotFound(KubedrillError):
 
 class NoAnswer(NotFound):
     """Running node that does not answer. The content of its disk is unknown."""
-
-
-# Aliases for code that was written against earlier releases.
-EngineUnavailable = DaemonUnavailable
-OF_CONTAINERS = USE_CONTAINERS_HINT

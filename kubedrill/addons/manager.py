@@ -5,9 +5,6 @@ The change is modeled as a fault, because drills install the manager temporarily
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from kubedrill._renamed import moved_names
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
@@ -95,15 +92,3 @@ def _build_plan(cluster: Cluster, fault: ManageAddOns) -> Plan:
     # Other faults put this ID into the names of their files and rules. This one ignores it.
     injection_id = ""
     return fault.plans(cluster, injection_id)[0]
-
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "PAUSED": "kubedrill.clusters.add_ons.addon_manager",
-    "pause": "kubedrill.clusters.add_ons.addon_manager",
-    "renew": "kubedrill.clusters.add_ons.addon_manager",
-    "resume": "kubedrill.clusters.add_ons.addon_manager",
-    "spread": "kubedrill.clusters.add_ons.addon_manager",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

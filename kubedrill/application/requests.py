@@ -104,7 +104,3 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
 
 def _quote_path(path: str) -> str:
     return "/" + quote(path.removeprefix("/"), safe=_UNQUOTED_CHARACTERS)
-
-
-# Name of earlier releases.
-GOOD = KUBELET_SUCCESS_CODES

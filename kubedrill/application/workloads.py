@@ -7,9 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.application import autoscalers, ports, requests, routes
 from kubedrill.application.budgets import Budget
 from kubedrill.application.label_index import LabelIndex, selector_of
@@ -475,9 +473,3 @@ def _find_owners(pod: Object) -> Iterator[tuple[str, ...]]:
             yield "Deployment", namespace, owner["name"].rpartition("-")[0]
         else:
             yield owner["kind"], namespace, owner["name"]
-
-
-# A released name that has moved to another module.
-_MOVED = {"of_objects": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -99,9 +99,3 @@ def build_figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading])
         build_figure(f"{TOTAL_FIGURE_NAME}, {label}", "s", totals),
         build_figure("of it, after the cluster's command", "s", starts),
     ]
-
-
-# Aliases under which earlier releases exported these names.
-WHAT = TOTAL_FIGURE_NAME
-manifest = build_manifest
-figures = build_figures

@@ -244,18 +244,3 @@ def describe_steal_time(
         if steal_share > DISTURBED_SHARE:
             remarks.append(f"{name} {format_percent(figure.taken)}")
     return ", ".join(remarks)
-
-
-# Aliases under which earlier releases exported these names.
-FEWEST = MIN_RUNS
-ALIKE = COMPARED_MACHINE_PROPERTIES
-FALSE = MAX_FALSE_POSITIVE_RATE
-Word = Conclusion
-Compared = FigureComparison
-unwritable = build_unwritable_error
-chance = compute_false_positive_rate
-runs_that_decide = count_runs_needed
-explained = explain_perhaps
-only_in_one = list_unmatched_figures
-disturbed = describe_steal_time
-unlike = list_machine_differences

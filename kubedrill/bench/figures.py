@@ -166,14 +166,3 @@ def build_cluster_figures(
 def format_percent(share: float | None) -> str:
     """Format a share as a percentage; return '' if it is unknown."""
     return "" if share is None else f"{share:.0%}"
-
-
-# Aliases under which earlier releases exported these names.
-figure = build_figure
-timed = time_call
-between = compute_load
-worst = find_highest_load
-of_cluster = build_cluster_figures
-percent = format_percent
-Cores = CpuLoad
-Used = ResourceUsage

@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bench.figures import Figure, Reading, build_figure, compute_load
 from kubedrill.bench.user_commands import NAME, UserCommands
 from kubedrill.clusters import cluster
@@ -32,7 +31,6 @@ class _Overhead(NamedTuple):
     total: Reading
 
 
-@old_parameters(fresh="commands")
 def measure_overhead(
     commands: UserCommands, runs: int, left_out: Callable[[str], None]
 ) -> list[Figure]:
@@ -112,7 +110,3 @@ def _build_drill_body(watch_ends: list[float]) -> Callable[[Lab], None]:
         lab.require_writes()
 
     return body
-
-
-# An alias under which earlier releases exported this name.
-take = measure_overhead

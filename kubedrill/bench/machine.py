@@ -10,13 +10,11 @@ from pathlib import Path
 from typing import Any
 
 import kubedrill
-from kubedrill._renamed import old_parameters
 from kubedrill.host import facts
 from kubedrill.host.docker import engine
 from kubedrill.system import version
 
 
-@old_parameters(engine="docker")
 def describe(
     docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC
 ) -> dict[str, str]:
@@ -57,8 +55,3 @@ def describe_revision() -> str:
     """Return the version and its commit, if known: '0.9.0, aa708e2 with changes'."""
     commit = version.find_commit()
     return f"{kubedrill.__version__}, {commit}" if commit else kubedrill.__version__
-
-
-# Aliases under which earlier releases exported these names.
-processor = parse_processor_name
-revision = describe_revision

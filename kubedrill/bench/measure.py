@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bench import application, idle_drill, images
 from kubedrill.bench.figures import (
     Figure,
@@ -86,7 +85,6 @@ def choose_groups(only: str) -> tuple[str, ...]:
     return (only,) if only else DEFAULT_GROUPS
 
 
-@old_parameters(place="platform")
 def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
     """Build what the groups in `wanted` need, so that no measurement includes a build.
 
@@ -102,7 +100,6 @@ def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
     return built.store.kubernetes
 
 
-@old_parameters(fresh="commands")
 def measure_group(
     group: str, commands: UserCommands, runs: int, left_out: Callable[[str], None]
 ) -> list[Figure]:
@@ -335,13 +332,3 @@ def _read_sizes(control_plane: Node) -> dict[str, float]:
 
 def _list_tasks() -> None:
     shell.run(python.build_command("invoke", "--list"), cwd=paths.repository())
-
-
-# Aliases under which earlier releases exported these names.
-LONG = SLOW_GROUPS
-USUAL = DEFAULT_GROUPS
-HOLLOW = HOLLOW_NODE_COUNTS
-groups = choose_groups
-take = measure_group
-used = measure_usage
-at_rest = measure_idle_cpu

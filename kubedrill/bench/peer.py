@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bench import application, compare, images, measure
 from kubedrill.bench.figures import (
     Figure,
@@ -72,7 +71,6 @@ class Side(Protocol):
         ...
 
 
-@old_parameters(fresh="commands")
 @dataclass(frozen=True)
 class KubedrillSide:
     """kubedrill as a `Side`. Its nodes get the same binaries, from conda-forge, as the peer's."""
@@ -112,9 +110,6 @@ class KubedrillSide:
         except BaseException:
             self.commands.remove()
             raise
-
-    # Name of earlier releases.
-    fresh = OldName("commands")
 
 
 def choose_groups(only: str) -> dict[str, tuple[int, int]]:
@@ -245,13 +240,3 @@ def _measure_images(side: Side) -> list[Figure]:
 
 def _format_median_and_spread(figure: Figure) -> tuple[str, str]:
     return f"{figure.median:.1f} {figure.unit}", f"{figure.low:.1f} to {figure.high:.1f}"
-
-
-# Aliases under which earlier releases exported these names.
-USUAL = DEFAULT_GROUPS
-GOAL = BRING_UP_GOAL
-Ours = KubedrillSide
-in_turn = measure_alternately
-named = prefix_names
-rows = list_rows
-sizes = choose_groups

@@ -13,7 +13,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bench.figures import Reading, time_call
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
@@ -29,7 +28,6 @@ NAME = "bench"
 _TIMEOUT_SECONDS = 3600
 
 
-@old_parameters(place="platform")
 @dataclass(frozen=True)
 class UserCommands:
     """Runs kubedrill commands on the benchmark's cluster.
@@ -102,11 +100,7 @@ class UserCommands:
         finally:
             self.remove()
 
-    # Name of earlier releases.
-    place = OldName("platform")
 
-
-@old_parameters(place="platform")
 @contextlib.contextmanager
 def reserve(platform: Platform, console: Console) -> Iterator[UserCommands]:
     """Yield a runner of kubedrill commands, holding a lock so that only one benchmark runs.
@@ -141,10 +135,3 @@ def require_no_other_cluster(provider: Provider) -> None:
                 f"if it is not needed: invoke down --name {NAME}",
             ],
         )
-
-
-# Aliases under which earlier releases exported these names.
-argv = build_argv
-Fresh = UserCommands
-alone = reserve
-need_no_other = require_no_other_cluster

@@ -222,12 +222,3 @@ def build_register_packages_command(version: str) -> list[str]:
     """
     set_version = f"kubernetes={shlex.quote(version.removeprefix('v'))}"
     return ["sh", "-c", f"set -eu\n{set_version}{_PLACEHOLDER_PACKAGES_SCRIPT}"]
-
-
-# Aliases under the names that earlier releases used.
-FLANNEL = FLANNEL_MANIFEST_PATH
-KUBEADM = KUBEADM_CONFIG_PATH
-USUAL = FULL_CONFIG_PATH
-files = list_files
-name_images = build_tag_images_command
-require_plain = require_supported_settings

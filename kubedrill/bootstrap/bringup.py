@@ -11,7 +11,6 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import bare_nodes, init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
@@ -101,7 +100,6 @@ class BringUpStep:
     after: Callable[[_State], None] = lambda _: None
 
 
-@old_parameters(made="images")
 @dataclass
 class BringUp:
     """One bring-up of a cluster: creates its nodes, and joins them with kubeadm.
@@ -548,8 +546,3 @@ class BringUp:
         node.run(bare_nodes.build_register_packages_command(spec.version()), show=False)
         host_name = HostName(self._context, node, is_docker_remote=bool(self.proxy))
         host_name.add_to_nodes([node])
-
-    # Aliases under the names that earlier releases used.
-    balancer = OldName("start_balancer")
-    bare = OldName("create_bare_nodes")
-    made = OldName("images")

@@ -49,7 +49,3 @@ def with_arguments(
         merged_flags[_GATES_FLAG] = ",".join([*old_gates, *as_list(arguments[_GATES_FLAG])])
     cluster[part] = {**component, "extraArgs": flags(merged_flags)}
     return to_yaml([cluster])
-
-
-# Alias under the name that earlier releases used.
-listed = as_list

@@ -8,7 +8,6 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import run_kubeadm
 from kubedrill.config.spec import ClusterSpec
@@ -31,7 +30,6 @@ KUBEADM_SECONDS = 600
 API_SECONDS = 300
 
 
-@old_parameters(real="base_facts", keys="secrets")
 @dataclass
 class BringUpContext:
     """The settings, secrets and helpers that all steps of a bring-up share.
@@ -54,7 +52,6 @@ class BringUpContext:
     reset: Collection[str] = ()
     environment: Environment = REAL
 
-    @old_parameters(done="files_on_success", kept="unwritten_logs")
     def run_kubeadm(
         self,
         node: Node,
@@ -163,17 +160,3 @@ class BringUpContext:
             # A Python program may print the error itself.
             evidence = SECRETS.in_text(str(error)).splitlines()
             raise StepFailed(f"step '{what}' failed", evidence=evidence) from error
-
-    # Aliases under the names that earlier releases used.
-    joined = OldName("has_joined")
-    keys = OldName("secrets")
-    machine = OldName("read_node_facts")
-    real = OldName("base_facts")
-    slow = OldName("slowdown")
-
-
-# Aliases under the names that earlier releases used.
-API = API_SECONDS
-KUBEADM = KUBEADM_SECONDS
-PATIENCE = speed.MAX_STRETCH_FACTOR
-Undertaking = BringUpContext

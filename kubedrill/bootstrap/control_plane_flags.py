@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import HELD_MANIFESTS, MANIFESTS
 from kubedrill.config.spec import ClusterSpec
@@ -63,7 +62,6 @@ _RESTORE_MANIFESTS = (
 )
 
 
-@old_parameters(alone="is_single")
 def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
     """Return a ClusterConfiguration with the flags for one control plane, or for several.
 
@@ -257,7 +255,3 @@ def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping
         section = _find_section(documents["ClusterConfiguration"], part) or {}
         default_flags[part] = {flag["name"]: flag["value"] for flag in section["extraArgs"]}
     return default_flags
-
-
-# Alias under the name that earlier releases used.
-slowness_of = read_slowdown

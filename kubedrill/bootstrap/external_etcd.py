@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm_config import (
     API,
@@ -148,7 +147,6 @@ class Members:
         read_health = partial(queried_node.run, ["sh", "-c", health], check=False, show=False)
         wait(read_health, partial(_are_healthy, member_count))
 
-    @old_parameters(plane="control_plane")
     def give_client_certificate(self, control_plane: Node) -> None:
         """Copy etcd's CA and a client certificate to the first control plane.
 
@@ -157,11 +155,7 @@ class Members:
         first_etcd_node = next(iter(self.nodes.values()))
         copy_client_certificate(first_etcd_node, control_plane)
 
-    # Alias under the name that earlier releases used.
-    introduce = OldName("give_client_certificate")
 
-
-@old_parameters(plane="control_plane")
 def copy_client_certificate(first: Node, control_plane: Node) -> None:
     """Copy etcd's CA and the client certificate from the first node for etcd to a control plane."""
     certificate, key = kubeadm_config.ETCD_CLIENT
@@ -286,10 +280,3 @@ def standalone_kubelet(spec: ClusterSpec, machine: NodeFacts) -> str:
         "containerRuntimeEndpoint": CRI_SOCKET,
     }
     return to_yaml([{**kubelet_config(spec, machine), **standalone_settings}])
-
-
-# Aliases under the names that earlier releases used.
-CONFIG = KUBEADM_CONFIG
-NO_API = STANDALONE_DROP_IN
-UNIT = DROP_IN_PATH
-peer = peer_url

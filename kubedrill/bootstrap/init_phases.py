@@ -20,7 +20,6 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG
 from kubedrill.config.spec import ClusterSpec
 
@@ -219,7 +218,6 @@ def remaining_phases(*, dns: bool, proxy: bool = True) -> list[str]:
     return only_phases(*phases)
 
 
-@old_parameters(other_planes="has_further_control_planes")
 def last_phases(*, has_further_control_planes: bool) -> list[str]:
     """Return the command for the last phases.
 
@@ -230,7 +228,6 @@ def last_phases(*, has_further_control_planes: bool) -> list[str]:
     return only_phases("wait-control-plane", _MARK_PHASE)
 
 
-@old_parameters(other_planes="has_further_control_planes")
 def api_phases(*, has_further_control_planes: bool, dns: bool, proxy: bool = True) -> list[str]:
     """Return the command for the phases that need an API server, but not its controllers.
 
@@ -265,23 +262,3 @@ def mark_control_plane() -> list[str]:
 def install_coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
     return _single_phase("addon", "coredns")
-
-
-# Aliases under the names that earlier releases used.
-BEGIN = START_ETCD_AND_API
-BOOTSTRAP = CREATE_BUILT_IN_OBJECTS
-FINALIZE = FINALIZE_KUBELET
-HALFWAY = MARKER_ROLE
-HELD = HELD_MANIFESTS
-HOLD = WRITE_HELD_MANIFESTS
-LET_GO = START_CONTROLLERS
-NO_LIST = UNSUPPORTED_STATUS
-RIGHTS = SUPER_ADMIN_CONF
-STARTED = LIST_STARTED_PODS
-afterwards = remaining_phases
-at_last = last_phases
-at_once = in_parallel
-coredns = install_coredns
-dns_later = is_dns_delayed
-meanwhile = api_phases
-part = only_phases

@@ -65,14 +65,3 @@ LAST_PHASES = only_phases(
     "control-plane-join",
     "wait-control-plane",
 )
-
-
-# Aliases under the names that earlier releases used.
-AT_LAST = LAST_PHASES
-AT_ONCE = FIRST_PHASES
-CERTIFICATE_FIRST = EARLY_CERTIFICATE_MARKER
-ETCD = ETCD_PHASE
-HELD = HOLD_KUBELET_MARKER
-TURN = RELEASE_KUBELET
-WHOLE = ALL_PHASES
-part = only_phases

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
 from kubedrill.system.masking.masks import SECRETS
@@ -17,7 +16,6 @@ from kubedrill.terminal.console import Reporter
 _LIST_KUBEADM_PROCESSES = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
 
 
-@old_parameters(done="files_on_success", kept="unwritten_logs")
 def run_kubeadm(
     node: Node,
     argv: Sequence[str],
@@ -61,7 +59,6 @@ def run_kubeadm(
     return result
 
 
-@old_parameters(whose="cluster_name")
 def await_no_kubeadm(
     node: Node,
     console: Reporter,
@@ -114,7 +111,3 @@ def await_no_kubeadm(
                 then,
             ],
         ) from error
-
-
-# Alias under the name that earlier releases used.
-until_none_runs = await_no_kubeadm

@@ -14,7 +14,6 @@ from typing import Any
 
 import yaml
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.bootstrap.component_flags import as_list
 from kubedrill.bootstrap.component_flags import flags as flags
@@ -92,7 +91,6 @@ class Secrets:
     certificate_key: str = field(repr=False)
 
 
-@old_parameters(shields="can_lower_oom_score")
 @dataclass(frozen=True)
 class NodeFacts:
     """Facts about the nodes on which kubeadm's configuration depends.
@@ -116,9 +114,6 @@ class NodeFacts:
     @property
     def has_full_speed(self) -> bool:
         return self.slow == 1
-
-    # Alias under the name that earlier releases used.
-    shields = OldName("can_lower_oom_score")
 
 
 def new_secrets() -> Secrets:
@@ -229,7 +224,6 @@ def phase_config(configuration: str, node: str, address: str) -> str:
     return to_yaml([init, yaml.safe_load(configuration)])
 
 
-@old_parameters(own_dns="has_own_dns", plane="is_control_plane")
 def upgrade_config(
     version: str, *, has_own_dns: bool, is_control_plane: bool, has_patches: bool = False
 ) -> str:
@@ -564,8 +558,3 @@ def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:
 
 def without_none(values: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in values.items() if value is not None}
-
-
-# Aliases under the names that earlier releases used.
-Machine = NodeFacts
-own_dns = has_own_dns

@@ -6,9 +6,7 @@ import json
 import platform
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config import ipv6
 from kubedrill.config.parts import Parts
@@ -73,7 +71,6 @@ def role_of(key: str) -> Role:
     return next(role for role in ROLES if key == role or key.rpartition("-")[0] == role)
 
 
-@old_parameters(made="images")
 def node_spec(
     spec: ClusterSpec,
     key: str,
@@ -124,7 +121,6 @@ def haproxy_config_file(spec: ClusterSpec, addresses: network.Addresses) -> File
     return File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes))
 
 
-@old_parameters(engine="docker")
 def containerd_proxy(
     spec: ClusterSpec, addresses: network.Addresses, docker: Mapping[str, str] | None = None
 ) -> File | None:
@@ -216,7 +212,6 @@ def images_for_containers(
     )
 
 
-@old_parameters(made="images")
 def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
     """Return `images` with the image store of `version`, if the existing nodes have one.
 
@@ -227,7 +222,6 @@ def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> N
     return replace(images, stores={version: stores[version]}) if version in stores else images
 
 
-@old_parameters(engine="docker")
 def images_for_vms(
     docker: Docker, built: Built, console: Reporter, driver: str = "auto"
 ) -> NodeImages:
@@ -290,18 +284,3 @@ def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm
         cgroup=2 if cgroup_type == "cgroup2fs" else 1,
         can_lower_oom_score=has_sys_resource,
     )
-
-
-# Aliases under the names that earlier releases used.
-Made = NodeImages
-NO_CNI = DISABLE_FLANNEL_UNITS
-closed_services = service_reject_drop_in
-haproxy = haproxy_config_file
-of_containers = images_for_containers
-of_pods = images_for_pods
-of_vms = images_for_vms
-
-# Keep `for_more_nodes` importable from this module, where earlier releases defined it.
-_MOVED = {"for_more_nodes": "kubedrill._compat.images"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -204,14 +204,3 @@ def coredns_probes(slow: float) -> dict[str, Any]:
         "readinessProbe": {"periodSeconds": math.ceil(slow / 2), "timeoutSeconds": 30},
         "livenessProbe": patient_probe,
     }
-
-
-# Aliases under the names that earlier releases used.
-apiserver = api_server_flags
-apply = apply_arguments
-coredns = coredns_probes
-elections = election_flags
-etcd = etcd_flags
-grace = node_grace_flag
-kubelet = kubelet_fields
-of_timeout = slowdown_from_timeout

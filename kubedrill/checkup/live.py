@@ -122,8 +122,3 @@ def _concerns_dns(item: Object) -> bool:
     selector = spec.get("selector") or {}
     label_sets = (labels_of(item), selector, selector.get("matchLabels") or {})
     return any(labels.get("k8s-app") == "kube-dns" for labels in label_sets)
-
-
-# Aliases for programs written against earlier releases.
-find = find_workload
-read = read_workloads

@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.application import volumes
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup import live, state
@@ -240,9 +238,3 @@ def _check_settled(workload: Workload) -> CheckResult:
 def _check_moved(workload: Workload, node: str) -> CheckResult:
     moved = [pod for pod in workload.ready() if pod["spec"]["nodeName"] != node]
     return len(moved) >= workload.replicas, f"{len(moved)} of {workload.replicas} pods ready"
-
-
-# A released name that has moved to another module.
-_MOVED = {"GOOD": "kubedrill.application.requests"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -237,8 +237,3 @@ def _format_error(item: pytest.Item, error: BaseException, report: pytest.TestRe
 
 def _write_nothing(*_: object, **__: object) -> None:
     """Write nothing. Replaces the `write` method of pytest's terminal writer."""
-
-
-# Aliases under which earlier releases exported these names.
-summary = format_summary
-Line = DrillOutcome

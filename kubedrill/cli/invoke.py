@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import signal
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from invoke.exceptions import Exit, ParseError
 from invoke.program import Program
 from invoke.tasks import Task
 
-from kubedrill._renamed import moved_names
 from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.arguments import convert_positionals_to_flags, has_only_our_tasks, is_our_task
@@ -203,23 +202,3 @@ _original_parse_tasks = Program.parse_tasks
 _original_parse_cleanup = Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]
 Program.parse_cleanup = _parse_cleanup  # type: ignore[method-assign]
-
-# Aliases under which earlier releases exported these names.
-flagged = convert_positionals_to_flags
-friendly = handle_errors
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "ANY_CLUSTER": "kubedrill.cli.task:ANY_CLUSTER_HELP",
-    "DrillNames": "kubedrill.cli.task",
-    "MayName": "kubedrill.cli.task",
-    "MayNameCheckpoint": "kubedrill.cli.task",
-    "MayNameLesson": "kubedrill.cli.task",
-    "MayNameNode": "kubedrill.cli.task",
-    "MustName": "kubedrill.cli.task",
-    "NAME": "kubedrill.cli.task:NAME_HELP",
-    "TakesCommand": "kubedrill.cli.task",
-    "console": "kubedrill.cli.task",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

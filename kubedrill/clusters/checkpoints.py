@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from kubedrill._renamed import old_parameters
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import fault_journals, lifecycle, publishing
 from kubedrill.clusters.cluster import Cluster
@@ -121,7 +120,6 @@ def _list_names(store: CheckpointStore, cluster_name: str) -> list[str]:
     return [checkpoint.name for checkpoint in store.saved(cluster_name)]
 
 
-@old_parameters(whose="cluster_name")
 def restore(
     provider: Provider,
     cluster_name: str,
@@ -218,7 +216,6 @@ def _start(cluster: Cluster, console: Reporter) -> None:
         raise
 
 
-@old_parameters(whose="cluster_name")
 def restore_network(provider: Provider, cluster_name: str, name: str) -> None:
     """Create a cluster's network as it was at a checkpoint, if the network is missing.
 
@@ -238,7 +235,6 @@ def restore_network(provider: Provider, cluster_name: str, name: str) -> None:
                 provider.create_network(cluster_name, saved.network)
 
 
-@old_parameters(whose="cluster_name")
 def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Cluster:
     """Return the named cluster, after checking that it has the checkpoint `name`."""
     valid_name(name)
@@ -278,13 +274,6 @@ def require_checkpoint_store(provider: Provider) -> CheckpointStore:
     return provider
 
 
-@old_parameters(whose="cluster_name")
 def listed(provider: Provider, cluster_name: str) -> Sequence[Checkpoint]:
     """Return the checkpoints of a cluster; none if its provider saves none."""
     return provider.saved(cluster_name) if isinstance(provider, CheckpointStore) else ()
-
-
-# Names of earlier releases.
-keeper_of = require_checkpoint_store
-need = require_checkpoint
-take = create

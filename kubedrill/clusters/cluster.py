@@ -8,9 +8,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters.health import logs
 from kubedrill.clusters.node_builds import NodeBuilds
 from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
@@ -35,7 +33,6 @@ from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
 
-@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Platform:
     """The tools with which this machine runs clusters: Docker, and the provider of nodes.
@@ -54,9 +51,6 @@ class Platform:
     def attach(self, name: str) -> Cluster:
         """Return the handle of an existing cluster, in this platform's environment."""
         return attach(self.provider, name, self.environment)
-
-    # Name of earlier releases.
-    engine = OldName("docker")
 
 
 @dataclass(frozen=True)
@@ -246,9 +240,6 @@ class Cluster:
         text = admin_conf or self.admin_conf()
         return self.environment.api_client(text, timeout=self.limit(timeout))
 
-    # Name of earlier releases.
-    made = OldName("measurement_tags")
-
 
 def local_platform(console: Reporter) -> Platform:
     missing = frozenset(missing_docker_capabilities() or ())
@@ -340,14 +331,3 @@ def addresses(provider: Provider, name: str) -> network.Addresses:
 def log_folder(name: str) -> Path:
     """Create a directory for the logs of a cluster, and return its path."""
     return paths.new_folder(paths.state() / "logs", f"{name}-")
-
-
-# Names of earlier releases.
-Lab = Platform
-lab = local_platform
-need_one_version = require_no_unfinished_upgrade
-
-# A released name that has moved to another module.
-_MOVED = {"require_no_unfinished_removal": "kubedrill._compat.clusters"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

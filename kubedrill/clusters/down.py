@@ -98,7 +98,3 @@ def list_all_clusters(provider: Provider) -> list[str]:
         if not names:
             raise
     return list(dict.fromkeys(names))
-
-
-# Name of earlier releases.
-everything = list_all_clusters

@@ -162,8 +162,3 @@ def forget(cluster: str) -> bool:
         return False
     shutil.rmtree(directory)
     return True
-
-
-# Names of earlier releases.
-clusters = list_clusters
-of = journal_folder

@@ -511,15 +511,3 @@ def _change_in_parallel(nodes: Sequence[Node], change: Callable[[Node], None]) -
             evidence=evidence,
             todo=[*dict.fromkeys(hints), "see their state: invoke status"],
         )
-
-
-# Names of earlier releases.
-DOWNWARDS = STOP_ORDER
-UPWARDS = START_ORDER
-Seen = HealthSnapshot
-look = read_health
-whole_after_pause = resume_and_wait
-is_whole = check_healthy
-wait_until_whole = wait_until_healthy
-need_running = require_running
-whole = start_and_wait

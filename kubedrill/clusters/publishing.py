@@ -154,9 +154,3 @@ def _find_file_with(name: str) -> Path | None:
         if name in kubeconfig.list_clusters(path):
             return path
     return None
-
-
-# Names of earlier releases.
-published = list_published
-not_updated = build_update_error
-publisher = make_publisher

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config import parts
 from kubedrill.config.node_kinds import VMS
 from kubedrill.config.spec import ClusterSpec
@@ -33,14 +32,12 @@ from kubedrill.terminal.console import Reporter
 _ALLOW_PRIVILEGED = "allow them in its policy, or use another host: export DOCKER_HOST=ADDRESS"
 
 
-@old_parameters(engine="docker")
 def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
     """Raise if the nodes are containers, and Docker cannot run them or is out of reach."""
     if spec.kind.shares_kernel:
         docker_check.require_usable(docker.info(), (), daemon_host.locate(docker))
 
 
-@old_parameters(engine="docker")
 def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> None:
     """Raise if Docker refuses to start containers with the privileges of a node.
 
@@ -54,7 +51,6 @@ def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> No
         )
 
 
-@old_parameters(engine="docker")
 def ensure_inspection_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """If Docker is remote, build the base image of nodes early, unless a suitable image exists.
 
@@ -126,13 +122,11 @@ def report_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
         console.say(f"for KVM, {kvm.remedy}")
 
 
-@old_parameters(engine="docker")
 def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
     """Return Docker's host if the nodes are containers, and this machine otherwise."""
     return daemon_host.inspect_host(docker) if spec.kind.shares_kernel else DockerHost()
 
 
-@old_parameters(engine="docker")
 def require_memory_and_disk(
     docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None
 ) -> None:
@@ -210,7 +204,6 @@ def with_free_subnets(
     return adjusted_spec
 
 
-@old_parameters(engine="docker")
 def choose_node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Network:
     """Return a free /24 for the nodes of a new cluster."""
     host = read_docker_host(docker, spec)
@@ -250,7 +243,6 @@ def _choose_virtualbox_subnet(
     )
 
 
-@old_parameters(engine="docker")
 def list_doctor_findings(
     provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
 ) -> list[DoctorFinding]:
@@ -322,13 +314,3 @@ def _find_subnet_clashes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnet
     if spec.kind.is_pod:  # the nodes are pods of another cluster, and do not use this network
         return ()
     return subnets.find_clashes(spec, host.networks(), host.nameservers())
-
-
-# Names of earlier releases.
-findings = list_doctor_findings
-node_subnet = choose_node_subnet
-require_room = require_memory_and_disk
-require_image = ensure_inspection_image
-computer = read_docker_host
-require_usable_engine = require_usable_docker
-require_willing_engine = require_privileged_containers

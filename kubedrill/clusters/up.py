@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from kubedrill._renamed import old_parameters
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
@@ -56,7 +55,6 @@ if TYPE_CHECKING:
 _BLAME_FAULTS_AFTER_SECONDS = 60
 
 
-@old_parameters(place="platform")
 def up(
     platform: Platform,
     spec: ClusterSpec,
@@ -120,7 +118,6 @@ def up(
         )
 
 
-@old_parameters(place="platform")
 def up_while_locked(
     platform: Platform,
     spec: ClusterSpec,
@@ -417,7 +414,6 @@ class _UpRun:
         return self.platform.attach(self.spec.name)
 
 
-@old_parameters(place="platform", made="images")
 def bring_up(
     platform: Platform,
     cluster: Cluster,
@@ -438,8 +434,3 @@ def bring_up(
         existing=existing,
         environment=platform.environment,
     )
-
-
-# Names of earlier releases.
-finish = up_while_locked
-what_of = node_images.ensure_node_images

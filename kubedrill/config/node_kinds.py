@@ -8,15 +8,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName, old_parameters
-
 # Names of the providers: Docker for containers, Vagrant for VMs, another cluster for pods.
 CONTAINERS = "docker"
 VMS = "vagrant"
 PODS = "kubernetes"
 
 
-@old_parameters(virtual="is_vm", elsewhere="is_pod")
 @dataclass(frozen=True)
 class NodeKind:
     """What the nodes of one provider are, and what they can do.
@@ -49,9 +46,6 @@ class NodeKind:
     ipv6: bool = False
     has_firewall: bool = False
 
-    elsewhere = OldName("is_pod")
-    virtual = OldName("is_vm")
-
 
 KINDS: Mapping[str, NodeKind] = {
     CONTAINERS: NodeKind(
@@ -68,7 +62,3 @@ KINDS: Mapping[str, NodeKind] = {
     VMS: NodeKind("VMs", is_vm=True, upgrades=True, checkpoints=True, sizes=True),
     PODS: NodeKind("pods", is_pod=True, external_etcd=True),
 }
-
-
-# Alias under the name that earlier releases used.
-Kind = NodeKind

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple
 
 from pydantic import (
     AfterValidator,
@@ -17,7 +17,6 @@ from pydantic import (
     model_validator,
 )
 
-from kubedrill._renamed import moved_names
 from kubedrill.config import node_paths, versions
 from kubedrill.config.node_kinds import CONTAINERS as CONTAINERS
 from kubedrill.config.node_kinds import KINDS, NodeKind
@@ -420,14 +419,3 @@ def provider_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[
             reason = f"{kind} cannot mount directories of this machine"
             problems.append((key, f"{key}: mounts: {reason}"))
     return problems
-
-
-# Keep `NODES_ARE` importable from this module, where earlier releases defined it.
-_MOVED = {"NODES_ARE": "kubedrill._compat.clusters"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)
-
-
-# Aliases under the names that earlier releases used.
-may_set = may_kubelet_set
-unsupported = provider_problems

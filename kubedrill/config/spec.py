@@ -591,11 +591,6 @@ class ClusterSpec(Frozen):
             if key not in chosen_keys or subnet == LARGE_POD_SUBNET
         }
 
-    # Aliases under the names that earlier releases used.
-    computers = count_nodes
-    of_metadata = from_metadata
-    open_subnets = replaceable_subnets
-
 
 def load_mapping(
     given: Mapping[str, Any],
@@ -713,9 +708,3 @@ def _list_known_keys(parents: tuple[Any, ...]) -> list[str]:
         for name, field in model.model_fields.items()
         if name not in ("imported", "digest")
     ]
-
-
-# Aliases under the names that earlier releases used.
-MANY_PODS = LARGE_POD_SUBNET
-PODS = DEFAULT_POD_SUBNET
-nearest = did_you_mean

@@ -173,7 +173,3 @@ Gates = Annotated[dict[str, Truth], BeforeValidator(_as_gates)]
 # Value of a component's flag. If the flag is given several times, the value is a list.
 Argument = Annotated[str | list[str], BeforeValidator(_as_argument)]
 Arguments = Annotated[dict[str, Argument], BeforeValidator(as_arguments)]
-
-
-# Alias under the name that earlier releases used.
-nearest = did_you_mean

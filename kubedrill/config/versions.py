@@ -16,7 +16,6 @@ import datetime
 import re
 from pathlib import Path
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.system.paths import repository
 
@@ -69,7 +68,6 @@ def newest_minor() -> str:
     return kubernetes_minors()[-1]
 
 
-@old_parameters(minor="version")
 def kubernetes_version(version: str) -> str:
     """Return the exact version: '1.37' gives 'v1.37.2', '1.34.3' gives 'v1.34.3'.
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Generator, Sequence
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import bare_nodes
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG, PATCHES
 from kubedrill.bootstrap.kubeadm_config import patches as kubeadm_patches
@@ -163,7 +162,6 @@ def _list_pod_urls(cluster: Cluster) -> str:
     return " ".join(f"http://{address}:{workload.PORT}" for address in pod_ips)
 
 
-@old_parameters(place="platform")
 def adopt_cluster(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     """Add to a hand-installed cluster what `up` would have added, so that all commands accept it.
 
@@ -210,7 +208,3 @@ def _add_host_name_to_dns(platform: Platform, cluster: Cluster, control_plane: N
         control_plane, gateway, is_docker_remote=bool(cluster.proxy)
     )
     host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host_address)
-
-
-# An alias under which earlier releases exported this name.
-take_in = adopt_cluster

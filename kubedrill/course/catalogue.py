@@ -258,14 +258,3 @@ def _parse_fault(lab_name: str, data: Mapping[str, Any], cluster: str) -> Fault:
     except ValidationError as error:
         raise ValueError(f"{lab_name}: {data['kind']}: {error}") from error
     return fault
-
-
-# Aliases under which earlier releases exported these names.
-Repair = CourseLab
-Question = LabCheck
-repairs = load_labs
-on_cluster = expand_node_names
-Spoken = TranslatedText
-FOLDER = LABS_DIRECTORY
-read = parse_lab
-find = find_lab

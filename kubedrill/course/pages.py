@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
 from kubedrill.course.practice import NO_DOWNTIME_CHECK
 from kubedrill.results.run import Gap
@@ -127,7 +125,6 @@ def find_title(lab: CourseLab, language: str) -> str:
     return first_sentence
 
 
-@old_parameters(repairs="labs")
 def format_lab_list(
     labs: Sequence[CourseLab], solved: Mapping[str, float], language: str
 ) -> Iterator[str]:
@@ -142,7 +139,6 @@ def format_lab_list(
         yield f"  {lab.name:<{width}}  {title} ({details})"
 
 
-@old_parameters(repair="lab")
 def format_report(lab: CourseLab, cluster: str, language: str) -> Iterator[str]:
     """Yield the lines that present a lab: its report or task, and the commands to type next.
 
@@ -180,7 +176,6 @@ def _describe_needs(lab: CourseLab, language: str) -> str:
     return texts["needs"].format(planes, workers, version)
 
 
-@old_parameters(repair="lab")
 def format_hint(lab: CourseLab, number: int, cluster: str, language: str) -> str:
     """Return a hint; numbers begin with 1."""
     texts = _TEXTS[language]
@@ -219,7 +214,6 @@ def format_failure(expectation: str, detail: str, language: str) -> tuple[str, s
     return f"{expected_label} {expectation}", f"{seen_label} {detail}"
 
 
-@old_parameters(repair="lab")
 def format_solved(
     lab: CourseLab,
     seconds: float,
@@ -291,7 +285,6 @@ def format_unfinished(language: str) -> str:
     return _TEXTS[language]["unfinished"]
 
 
-@old_parameters(repair="lab")
 def format_solution(lab: CourseLab, cluster: str, language: str) -> Iterator[str]:
     """Yield the commands that find and fix the cause, the reason, and links to documentation."""
     texts = _TEXTS[language]
@@ -324,21 +317,3 @@ def format_duration(seconds: float) -> str:
     if not minutes:
         return f"{rest} s"
     return f"{minutes} min {rest} s" if rest else f"{minutes} min"
-
-
-# Aliases under which earlier releases exported these names.
-contents = format_lab_list
-report = format_report
-hint = format_hint
-answers = list_check_rows
-end = format_solved
-unsolved = format_unsolved
-installed = format_installed
-unfinished = format_unfinished
-solution = format_solution
-duration = format_duration
-
-# A released name that has moved to another module.
-_MOVED = {"for_cluster": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -9,9 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
@@ -88,9 +86,6 @@ class HiddenFault:
             plans.append(replace(plan, undo=tuple(undo), left_out=True, means=""))
         return tuple(plans)
 
-    # Name of earlier releases.
-    ways = OldName("plans")
-
 
 @dataclass(frozen=True)
 class LabProgress:
@@ -134,7 +129,6 @@ def load_progress(cluster: str) -> LabProgress | None:
     return LabProgress(**json.loads(file.read_text())) if file.exists() else None
 
 
-@old_parameters(practice="progress")
 def save_progress(cluster: str, progress: LabProgress) -> None:
     paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(progress)))
 
@@ -147,19 +141,16 @@ def _build_empty_drill(lab: CourseLab) -> Scenario:
     return Scenario(lab.name, "", "", lambda _: None, lab.needs)
 
 
-@old_parameters(repair="lab")
 def build_cluster_spec(lab: CourseLab, name: str) -> ClusterSpec:
     """Return the configuration of a new cluster for a lab."""
     return _build_empty_drill(lab).spec(name)
 
 
-@old_parameters(repair="lab")
 def list_spec_mismatches(lab: CourseLab, spec: ClusterSpec) -> list[str]:
     """Return the reasons why a cluster with this configuration does not fit a lab."""
     return _build_empty_drill(lab).misfits(spec)
 
 
-@old_parameters(repair="lab")
 def list_obstacles(lab: CourseLab, cluster: Cluster) -> list[str]:
     """Return the reasons why a lab cannot begin in a cluster; [] if it can."""
     mismatches = list_spec_mismatches(lab, cluster.spec)
@@ -199,7 +190,6 @@ def list_health_problems(cluster: Cluster) -> list[str]:
     return [] if report.healthy else [f"the cluster is not healthy: {report.summary}"]
 
 
-@old_parameters(repair="lab")
 def begin(cluster: Cluster, lab: CourseLab, console: Reporter | None = None) -> LabProgress:
     """Break a cluster for a lab, and return as soon as one of the lab's checks fails.
 
@@ -384,7 +374,6 @@ def _await_symptom(cluster: Cluster, lab: CourseLab) -> None:
         ) from error
 
 
-@old_parameters(repair="lab")
 def check(
     cluster: Cluster,
     lab: CourseLab,
@@ -471,7 +460,6 @@ def check_until_settled(cluster: Cluster, lab: CourseLab) -> Sequence[tuple[LabC
     return last_results
 
 
-@old_parameters(repair="lab", practice="progress")
 def read_outages(cluster: Cluster, lab: CourseLab, progress: LabProgress) -> tuple[Gap, ...] | None:
     """Return the shop's outages from the fault to the repair; None if its customer has stopped."""
     end = progress.solved if progress.is_solved else time.time()
@@ -528,7 +516,6 @@ def load_best_times() -> Mapping[str, float]:
     return best_times
 
 
-@old_parameters(practice="progress")
 def record_solved(progress: LabProgress) -> None:
     """Remember that a lab was solved, unless its solution was read first."""
     if progress.peeked:
@@ -541,21 +528,3 @@ def record_solved(progress: LabProgress) -> None:
 
 def _solved_labs_file() -> Path:
     return paths.state() / "solved-labs.json"
-
-
-# Aliases under which earlier releases exported these names.
-current = load_progress
-note = save_progress
-spec_of = build_cluster_spec
-needs_another = list_spec_mismatches
-misfits = list_obstacles
-outages = read_outages
-solved = load_best_times
-record = record_solved
-Unnamed = HiddenFault
-Practice = LabProgress
-
-# A released name that has moved to another module.
-_MOVED = {"typed": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -14,7 +14,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.course import steps
 from kubedrill.course.catalogue import LabCheck, expand_node_names
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
@@ -54,7 +53,6 @@ _NO_RESPONSE = re.compile(
 _SERVER_ERROR_PREFIX = re.compile(r"^Error from server \(\w+\): ")
 
 
-@old_parameters(question="lab_check")
 def run_check(
     cluster: ClusterNodes, name: str, lab_check: LabCheck, *, within: float = DEFAULT_RETRY_SECONDS
 ) -> CheckResult:
@@ -303,8 +301,3 @@ class _NewPods:
                 "containers": [container],
             },
         }
-
-
-# Aliases under which earlier releases exported these names.
-ask = run_check
-WITHIN = DEFAULT_RETRY_SECONDS

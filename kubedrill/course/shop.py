@@ -183,10 +183,3 @@ def _read_samples(cluster: ClusterNodes, node: str, since: float) -> Sequence[Sa
     )
     log = cluster.node(node).run(["sh", "-c", script], show=False, timeout=60).stdout
     return in_pod.parse(log.splitlines(keepends=True), since).probes.get(_PROBE.name, ())
-
-
-# Aliases under which earlier releases exported these names.
-application = build_shop_fault
-open_for_business = await_service_address
-customer = build_customer_fault
-missed = find_outages

@@ -208,13 +208,3 @@ def format_lesson(lesson: Lesson, language: str) -> Iterator[str]:
         yield f"{texts['see']}: {command.see[language]}"
     yield ""
     yield f"{texts['answer']}: {lesson.answer[language]}"
-
-
-# Aliases under which earlier releases exported these names.
-lessons = load_lessons
-lesson = find_lesson
-language = choose_language
-on_cluster = add_name_flag
-contents = format_contents
-lesson_page = format_lesson
-page = format_lesson

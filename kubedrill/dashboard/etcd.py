@@ -100,8 +100,3 @@ def _parse_member(name: str, status: Any) -> Member:
     term = int(status.get("raftTerm", 0))
     size = int(status.get("dbSize", 0))
     return Member(name, role, term, size, problems)
-
-
-# Aliases under which earlier releases exported these names.
-ask = query_members
-members = parse_members

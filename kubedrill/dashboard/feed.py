@@ -241,8 +241,3 @@ def _check_readiness(api_access: Access, url: str) -> tuple[bool, str]:
     if not failing:
         return False, f"HTTP status {response.status}"
     return False, f"failing readiness checks: {join_first(failing, 2)}"
-
-
-# Aliases under which earlier releases exported these names.
-LOOK = POLL_SECONDS
-ETCD = ETCD_POLL_SECONDS

@@ -7,7 +7,6 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import OldName
 from kubedrill.dashboard.probes import CELL_SECONDS, ProbeTail
 from kubedrill.faults.model import Power
 from kubedrill.faults.undo.journal import Entry, Journal
@@ -124,9 +123,6 @@ class Follower:
             offset += len(data)
         self._tails[probe] = tail
         self._bytes_read[probe] = offset
-
-    # Name of earlier releases.
-    look = OldName("read_state")
 
 
 def _list_stopped_nodes(entry: Entry) -> list[str]:

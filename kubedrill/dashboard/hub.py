@@ -6,8 +6,6 @@ import json
 import threading
 from typing import NamedTuple
 
-from kubedrill._renamed import OldName
-
 
 class _SectionContent(NamedTuple):
     """The JSON of a section, and the version of the hub in which it last changed."""
@@ -66,6 +64,3 @@ class Hub:
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
-
-    # Name of earlier releases.
-    since = OldName("await_changes")

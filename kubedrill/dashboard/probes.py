@@ -6,7 +6,6 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.judge import outages
 from kubedrill.results.run import Sample
 
@@ -73,7 +72,6 @@ class ProbeTail:
             if sample.outcome != "ok":
                 self._last_failure_detail = sample.detail
 
-    @old_parameters(edge="end_time")
     def compute_state(self, end_time: float) -> ProbeState:
         """Return the state of the probe at `end_time`, and forget samples that are too old."""
         samples = self._samples
@@ -103,10 +101,6 @@ class ProbeTail:
             succeeded=last_success,
         )
 
-    # Names of earlier releases.
-    take = OldName("append_bytes")
-    now = OldName("compute_state")
-
 
 def _find_last_success(samples: Sequence[Sample]) -> float:
     return max((sample.start for sample in samples if sample.outcome == "ok"), default=_NEVER)
@@ -116,7 +110,6 @@ def _has_failure_after(samples: Sequence[Sample], moment: float) -> bool:
     return any(sample.outcome != "ok" and sample.start > moment for sample in samples)
 
 
-@old_parameters(edge="end_time")
 def draw_strip(samples: Sequence[Sample], end_time: float) -> str:
     """Return the strip that ends at `end_time`.
 
@@ -131,11 +124,3 @@ def draw_strip(samples: Sequence[Sample], end_time: float) -> str:
             letter = _LETTER_BY_OUTCOME[sample.outcome]
             cells[index] = max(cells[index], letter, key=_LETTERS_BEST_TO_WORST.index)
     return "".join(cells)
-
-
-# Aliases under which earlier releases exported these names.
-SHOWN = STRIP_SECONDS
-STEP = CELL_SECONDS
-letters = draw_strip
-LaneNow = ProbeState
-LaneTail = ProbeTail

@@ -164,7 +164,3 @@ def encode_events(sections: dict[str, str]) -> bytes:
         f"event: {name}\ndata: {adapt_hints(text)}\n\n" for name, text in sections.items()
     )
     return (events or ": nothing new\n\n").encode()
-
-
-# An alias under which earlier releases exported this name.
-framed = encode_events

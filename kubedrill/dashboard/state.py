@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.dashboard import views
 from kubedrill.dashboard.views import LEADERS, NODE_LEASES, EventView, LeaseView, NodeView, PodView
 from kubedrill.kube.objects import Object
@@ -56,9 +55,6 @@ class Responsiveness:
         since = self.since if answers == self.answers else at
         return Responsiveness(answers, since, why)
 
-    # Name of earlier releases.
-    then = OldName("after_poll")
-
 
 @dataclass(frozen=True)
 class Member:
@@ -77,7 +73,6 @@ class Member:
     problems: str = ""
 
 
-@old_parameters(computers="machines")
 @dataclass(frozen=True)
 class State:
     """Everything that the dashboard knows about a cluster. Each method returns a new state.
@@ -128,7 +123,6 @@ class State:
         """Note that the watch of a kind does not reach the API. Its known objects stay."""
         return replace(self, lost={**self.lost, kind: why})
 
-    @old_parameters(computers="machines")
     def with_machines(
         self, machines: tuple[NodeState, ...], read: float = _NEVER_OUTDATED
     ) -> State:
@@ -177,12 +171,6 @@ class State:
         still_lost = dict(self.lost)
         still_lost.pop(kind, None)
         return replace(self, lost=still_lost)
-
-    # Names of earlier releases.
-    computers = OldName("machines")
-    with_computers = OldName("with_machines")
-    silent = OldName("with_lost_watch")
-    asked = OldName("with_readiness")
 
 
 def build_nodes_section(state: State) -> list[dict[str, Any]]:
@@ -300,13 +288,3 @@ SECTIONS: Mapping[str, Callable[[State], Any]] = {
     "events": build_events_section,
     "control": build_control_section,
 }
-
-
-# Aliases under which earlier releases exported these names.
-nodes = build_nodes_section
-pods = build_pods_section
-leases = build_leases_section
-events = build_events_section
-control = build_control_section
-Answering = Responsiveness
-Computer = NodeState

@@ -169,10 +169,3 @@ def _summarize_status(item: Object) -> tuple[str, str]:
 
 def _list_states(container_statuses: list[Object] | None) -> list[Object]:
     return [container.get("state", {}) for container in container_statuses or []]
-
-
-# Aliases under which earlier releases exported these names.
-node = convert_node
-pod = convert_pod
-lease = convert_lease
-event = convert_event

@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network
 from typing import NamedTuple
 
-from kubedrill._renamed import OldName
 from kubedrill.endpoints import proxies, syntax, vrrp
 from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.proxies import Proxy
@@ -131,9 +130,6 @@ class Layout:
             planes = max(planes, len(self.hosts))
         # A cluster with a load balancer has 3 or 5 control planes.
         return {"controlPlanes": 3 if planes <= 3 else 5, "workers": workers}
-
-    # Name of earlier releases.
-    planes = OldName("control_planes")
 
 
 def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int = 1) -> Layout:

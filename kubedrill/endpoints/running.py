@@ -218,9 +218,6 @@ class ApiEndpoint:
         timeout = self._cluster.limit(30)
         return self._cluster.node(node).run(argv, check=False, show=False, timeout=timeout).stdout
 
-    # Name of earlier releases.
-    aim = choose_control_plane
-
 
 def parse_holding_periods(
     node: str, log: str, address: str, now: float, fault_times: Sequence[float]

@@ -9,11 +9,10 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, fields, replace
-from typing import TYPE_CHECKING, Any, ClassVar, Literal, Protocol
+from typing import Any, ClassVar, Literal, Protocol
 
 from pydantic import TypeAdapter
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.undo.steps import STEPS, FaultStep, RunsAsWritten
 from kubedrill.providers.base import State
 from kubedrill.providers.text_files import NodeCommandRunner
@@ -259,9 +258,6 @@ class Described:
     def __str__(self) -> str:
         return self.sentence
 
-    # Name of earlier releases.
-    ways = OldName("plans")
-
 
 @dataclass(frozen=True)
 class OnNode(Described):
@@ -329,10 +325,6 @@ class Fault(Protocol):
         """
         ...
 
-    # Name of earlier releases. Type checkers must not demand it of implementations.
-    if not TYPE_CHECKING:
-        ways = OldName("plans")
-
 
 def list_plans(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
     """Return the plans of a fault.
@@ -344,7 +336,6 @@ def list_plans(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...
     return plans
 
 
-@old_parameters(place="node_ref")
 def node_name(cluster: ClusterView, node_ref: NodeRef) -> str:
     """Return the full host name of a node that is given by a short name or as a target.
 
@@ -434,25 +425,8 @@ class NotUndone:
         """Return the plans of the fault, without their undo at the end of the block."""
         return tuple(replace(plan, left_out=True) for plan in list_plans(self.fault, cluster, mark))
 
-    # Name of earlier releases.
-    ways = OldName("plans")
-
 
 def require_safe_name(name: str, what: str) -> None:
     """Raise ValueError if a name is unsafe in a shell command. `what` says what it names."""
     if not _SAFE_NAME.fullmatch(name):
         raise ValueError(f"{name!r} is no name of a {what}")
-
-
-# Names of earlier releases.
-Computer = NodeHandle
-Doing = PowerChange
-LeftOut = NotUndone
-Map = ClusterView
-Place = NodeRef
-Whole = ClusterUndo
-actions_of = parse_actions
-checks_of = parse_checks
-named = join_names
-safe_name = require_safe_name
-whole_of = parse_cluster_undo

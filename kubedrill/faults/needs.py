@@ -10,9 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.kernel import Feature
 from kubedrill.providers.base import Node
@@ -181,9 +179,3 @@ def try_need(node: Node, need: str) -> Lack | None:
     # The script of 'delay' is too long to quote in a message.
     trial = "the check" if need == "delay" else f"'{TRIALS[need]}'"
     return Lack(need, f"{subject}: {trial} says: {output}")
-
-
-# A released name that has moved to another module.
-_MOVED = {"lacking": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

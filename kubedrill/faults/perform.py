@@ -231,7 +231,3 @@ def _can_skip(cluster: ClusterNodes, action: Action | Check) -> bool:
     except NotFound:
         return True
     return isinstance(action, Command) and action.until_boot and state == "stopped"
-
-
-# Name of earlier releases.
-Computers = ClusterNodes

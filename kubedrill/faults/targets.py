@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlsplit
 
-from kubedrill._renamed import moved_names
 from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Target
@@ -273,9 +272,3 @@ def _make_target(cluster: ClusterNodes, node: str, role: str, why: str) -> Targe
         raise NoTarget(
             f"{role}: not a node of this cluster", evidence=[why, *error.evidence]
         ) from error
-
-
-# A released name that has moved to another module.
-_MOVED = {"node_of_pod": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -208,11 +208,3 @@ def describe(spec: ClusterSpec) -> str:
     if spec.hollow:
         parts.append(f"{spec.hollow} hollow nodes")
     return " and ".join(parts)
-
-
-# Aliases for code that was written against earlier releases.
-INOTIFY = RECOMMENDED_INOTIFY
-free_for_cluster = free_disk_for_cluster
-limits = describe_inotify
-lower = is_too_low
-needs = estimate_needs

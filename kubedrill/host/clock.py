@@ -16,8 +16,6 @@ from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
 
-from kubedrill._renamed import OldName
-
 # A clock that keeps counting during a suspend. macOS lacks CLOCK_BOOTTIME, but its CLOCK_MONOTONIC
 # includes suspended time, which time.monotonic() leaves out.
 _BOOT_CLOCK_ID = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
@@ -216,15 +214,6 @@ class RunClock:
                 return second + stretch.zero
         return math.inf
 
-    # Aliases for code that was written against earlier releases.
-    of_wall = OldName("convert_wall_time")
-    of_process = OldName("build_process_converter")
-    of_neighbour = OldName("build_converter_if_same_host")
-
 
 def _ignore_noise(seconds: float) -> float:
     return seconds if abs(seconds) >= _MIN_JUMP_SECONDS else 0.0
-
-
-# Alias for code that was written against earlier releases.
-Reading = ClockReading

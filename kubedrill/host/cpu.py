@@ -294,16 +294,3 @@ class CpuLog:
             return 0.0
         taken_by_processes = (after.others - before.others) / (after.total - before.total)
         return load.stolen + taken_by_processes
-
-
-# Aliases for code that was written against earlier releases.
-CALM = CALM_SHARE
-DISTURBED = DISTURBED_SHARE
-Diary = CpuLog
-SATURATED = SATURATED_SHARE
-TAKEN = TAKEN_SHARE
-Taken = TimeAndLoad
-between = describe_load
-rest = assess_settling
-saturated = excuse_if_saturated
-shares = compute_shares

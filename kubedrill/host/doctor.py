@@ -9,11 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import OldName, old_parameters
-from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, DaemonUnavailable
-from kubedrill.host import apparmor, capacity, finding, prerequisites
+from kubedrill.host import apparmor, prerequisites
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -46,7 +44,6 @@ DockerInfo = Callable[[], Mapping[str, Any] | None]
 Unreachable = Callable[[], tuple[str, ...]]
 
 
-@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Facts:
     """Facts about this host from which `judge` decides. All sizes are in MiB.
@@ -95,9 +92,6 @@ class Facts:
     def lacks_base_image(self) -> bool:
         """Whether the base images were checked, and none is usable."""
         return self.base_image == ""
-
-    # Alias for code that was written against earlier releases.
-    engine = OldName("docker")
 
 
 def exit_code(findings: Sequence[DoctorFinding]) -> int:
@@ -432,14 +426,3 @@ def _try_go_proxy(go: go_toolchain.Choice) -> str:
         lines = error.output.strip().splitlines()
         return lines[-1] if lines else "no response within 10 s"
     return ""
-
-
-# Aliases for code that was written against earlier releases.
-EngineInfo = DockerInfo
-Finding = DoctorFinding
-Level = finding.Level
-OFFICIAL = versions.OFFICIAL
-inotify_needs = capacity.inotify_needs
-look = collect_facts
-needs = estimate_needs
-preflight = capacity.preflight

@@ -19,8 +19,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.host import kernel
-from kubedrill.host.docker import capabilities
 from kubedrill.host.docker.capabilities import process_name
 from kubedrill.system import python, shell
 
@@ -389,11 +387,3 @@ def mebibytes(path: Path) -> int:
         return 0
     kibibytes = int(result.stdout.split()[0])
     return math.ceil(kibibytes / 1024)
-
-
-# Aliases for code that was written against earlier releases.
-Feature = kernel.Feature
-engine_missing_capabilities = capabilities.missing_docker_capabilities
-kernel_features = kernel.kernel_features
-missing_capabilities = capabilities.missing_capabilities
-pid_from = capabilities.pid_from

@@ -23,7 +23,3 @@ class DoctorFinding:
     found: str
     verdict: Level
     follows: str = ""
-
-
-# Alias for code that was written against earlier releases.
-Finding = DoctorFinding

@@ -85,8 +85,3 @@ def has_openshift_constraints(kubectl: Callable[..., Result]) -> bool:
         kubectl: runs kubectl with the user's login. Every user may ask which APIs exist.
     """
     return '"security.openshift.io"' in kubectl("get", "--raw", "/apis", check=False).stdout
-
-
-# Aliases for code that was written against earlier releases.
-has_constraints = has_openshift_constraints
-offer = link_into_virtualenv

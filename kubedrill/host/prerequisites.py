@@ -151,10 +151,3 @@ def run_apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run
     assignment, *argv = command
     variable, _, value = assignment.partition("=")
     run(argv, env={variable: value}, timeout=_APT_SECONDS)
-
-
-# Aliases for code that was written against earlier releases.
-ENGINE = DOCKER
-apt = run_apt
-candidates = parse_installable_versions
-policy = read_apt_policy

@@ -38,9 +38,3 @@ def cache_key_parts() -> tuple[str, ...]:
     For 'amd64' the tuple is empty, so that cache keys of releases that knew only amd64 stay valid.
     """
     return () if node_architecture() == "amd64" else (node_architecture(),)
-
-
-# Aliases for code that was written against earlier releases.
-is_the_same = can_run_node_binaries
-mark = cache_key_parts
-of_nodes = node_architecture

@@ -13,8 +13,6 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies
 
-from kubedrill._renamed import old_parameters
-
 # Proxies in `docker info` that others cannot use: a URL whose login Docker has masked, and the
 # proxy of Docker Desktop's VM, which serves only Docker itself.
 _UNUSABLE_PROXY = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
@@ -31,7 +29,6 @@ def read_docker_proxies(info: Mapping[str, Any]) -> dict[str, str]:
     return proxies
 
 
-@old_parameters(engine="docker")
 def variables(
     direct: Sequence[str] = (), docker: Mapping[str, str] | None = None
 ) -> dict[str, str]:
@@ -82,7 +79,6 @@ def login(url: str) -> dict[str, str]:
     return dict(make_headers(proxy_basic_auth=unquote(credentials))) if credentials else {}
 
 
-@old_parameters(engine="docker")
 def is_local(docker: Mapping[str, str] | None = None) -> bool:
     """Return whether the proxy is on a loopback address, which containers and VMs cannot reach."""
     return is_loopback(_effective_proxies(docker))
@@ -105,8 +101,3 @@ def _effective_proxies(dockers_proxies: Mapping[str, str] | None) -> Mapping[str
 
 def _hostname(url: str) -> str:
     return urlsplit(url if "://" in url else f"//{url}").hostname or ""
-
-
-# Aliases for code that was written against earlier releases.
-of_engine = read_docker_proxies
-of_url = find_proxy_for_url

@@ -13,7 +13,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import bridge_filter, facts, kernel
 from kubedrill.host.capacity import RECOMMENDED_INOTIFY, at_least_recommended, is_too_low
@@ -47,7 +46,6 @@ from kubedrill.system import dry_run, shell
 DockerState = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
 
-@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Machine:
     """Facts about this host from which `plan` decides.
@@ -73,9 +71,6 @@ class Machine:
     lists_fresh: bool = False
     in_group: bool = False
 
-    # Alias for code that was written against earlier releases.
-    engine = OldName("docker")
-
 
 @dataclass(frozen=True)
 class SetupStep:
@@ -94,7 +89,6 @@ class SetupStep:
         return facts.as_root(" ".join(self.argv), root=root)
 
 
-@old_parameters(engine="docker")
 def find_missing_packages(
     *,
     docker: DockerState,
@@ -386,13 +380,3 @@ def _should_load_bridge_filter() -> bool:
 
 def _apt_offers(package: str) -> bool:
     return package in go_toolchain.offered([package])
-
-
-# Aliases for code that was written against earlier releases.
-Engine = DockerState
-INOTIFY = RECOMMENDED_INOTIFY
-Step = SetupStep
-engine_answers = docker_responds
-ensure_engine = ensure_docker
-lacking = find_missing_packages
-look = inspect_machine

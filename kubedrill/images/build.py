@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.config import versions
 from kubedrill.host.go import go_release, go_toolchain
 from kubedrill.images import workshop
@@ -61,12 +60,7 @@ class ImageSource(Protocol):
         """
         ...
 
-    # Name of earlier releases. Type checkers must not demand it of implementations.
-    if not TYPE_CHECKING:
-        cargo = OldName("upgrade_bundle")
 
-
-@old_parameters(engine="docker")
 def is_built(docker: Docker, kubernetes: str, source: str = AUTO) -> bool:
     """Return whether `ensure` would find everything already built."""
     if loaded.find(docker, kubernetes, source):
@@ -74,7 +68,6 @@ def is_built(docker: Docker, kubernetes: str, source: str = AUTO) -> bool:
     return AvailableSources(docker).built(kubernetes, source) is not None
 
 
-@old_parameters(engine="docker")
 def ensure(
     docker: Docker,
     kubernetes: str,
@@ -185,7 +178,6 @@ def next_source(built: Built, wanted: str) -> str | None:
     return None
 
 
-@old_parameters(engine="docker")
 def upgrade_bundle(
     docker: Docker,
     kubernetes: str,
@@ -245,7 +237,6 @@ def _build_nodes(source_name: str, builder: ImageSource) -> Built:
     return Built(builder.node_image(), builder.image_store(), source_name)
 
 
-@old_parameters(engine="docker")
 def wanted(docker: Docker, compiler: str | None) -> list[str]:
     """Return the names of all builds that this version of kubedrill would make on this host.
 
@@ -283,13 +274,3 @@ def compiler_or_none() -> str | None:
         return components.go_version() if go_toolchain.is_at_hand() else None
     except failures.FAILURES:
         return None
-
-
-# Names of earlier releases.
-Source = ImageSource
-cargo = upgrade_bundle
-
-# Released names that have moved to other modules.
-_MOVED = {"Modules": "kubedrill._compat.images", "choose": "kubedrill.images.selection.choices"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -8,7 +8,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill._renamed import OldName
 from kubedrill.config import parts, versions
 from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, NodePart, Parts
 from kubedrill.errors import BuildFailed
@@ -323,10 +322,6 @@ class Builder:
                 self.failed |= {part: error for part in self.parts if part.origin == COMPILED}
                 raise
         return self.compiler
-
-    # Names of earlier releases.
-    cargo = OldName("upgrade_bundle")
-    engine = OldName("docker")
 
 
 def _list_compiled_images(

@@ -38,8 +38,3 @@ def _describe_files(paths: Iterable[Path], directory: Path) -> Iterable[str | by
         is_executable = path.stat().st_mode & stat.S_IXUSR
         yield "x" if is_executable else "-"
         yield path.read_bytes()
-
-
-# Names of earlier releases.
-of_tree = hash_tree
-of = content_address

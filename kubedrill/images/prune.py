@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache, facts
 from kubedrill.images import workshop
@@ -83,7 +82,6 @@ def superseded(builds: Iterable[Build], kept: Collection[str]) -> list[Build]:
     return sorted(unused, key=lambda build: (build.kind, build.name))
 
 
-@old_parameters(engine="docker")
 def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     """Return the content addresses that existing containers, checkpoints and VMs refer to.
 
@@ -100,7 +98,6 @@ def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     return addresses("\n".join(texts))
 
 
-@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Images:
     """The shelf of images in Docker."""
@@ -120,11 +117,7 @@ class Images:
         """Remove an image. Layers that other images share stay."""
         self.docker.remove_image(build.name)
 
-    # Name of earlier releases.
-    engine = OldName("docker")
 
-
-@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Stores:
     """The shelf of image stores, which are volumes in Docker."""
@@ -150,9 +143,6 @@ class Stores:
 
     def remove(self, build: Build) -> None:
         self.docker.remove_volume(build.name)
-
-    # Name of earlier releases.
-    engine = OldName("docker")
 
 
 @dataclass(frozen=True)
@@ -211,7 +201,6 @@ def _last_written(directory: Path) -> float:
         return time.time()
 
 
-@old_parameters(engine="docker")
 def shelves(
     docker: Docker, *, vagrant: Path, disks: Path, refresh: Callable[[], None]
 ) -> list[Shelf]:

@@ -13,7 +13,6 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import BuildFailed, CommandFailed, DaemonUnavailable, KubedrillError
 from kubedrill.host import facts, processor
 from kubedrill.host.docker import base_images, engine
@@ -49,7 +48,6 @@ def name() -> str:
     return f"{IMAGE}:{digest.content_address(BASE, *processor.cache_key_parts())}"
 
 
-@old_parameters(engine="docker")
 def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
     """Return the name under which Docker has a distribution's image for the nodes' architecture.
 
@@ -196,9 +194,3 @@ def _find_rootfs_image(docker: Docker) -> str:
             if tag.startswith("kubedrill/rootfs:"):
                 return str(tag)
     return ""
-
-
-# Names of earlier releases.
-output = run_binary
-image = ensure_image
-has = has_tools

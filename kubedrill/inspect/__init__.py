@@ -71,8 +71,3 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     if node:
         return tuple(components)
     return tuple(component for component in components if component.state != "absent")
-
-
-# Names of earlier releases.
-File = ComponentFile
-of = components_of

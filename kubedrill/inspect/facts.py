@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.inspect import parse
 from kubedrill.inspect.parse import Process
 
@@ -34,7 +33,6 @@ class Pod:
     ending: bool = False
 
 
-@old_parameters(silent="error")
 @dataclass(frozen=True)
 class InspectedNode:
     """The facts from one node.
@@ -48,9 +46,6 @@ class InspectedNode:
     role: str
     sections: Mapping[str, str] = field(default_factory=dict)
     error: str = ""
-
-    # Name of earlier releases.
-    silent = OldName("error")
 
     @cached_property
     def processes(self) -> tuple[Process, ...]:
@@ -102,7 +97,6 @@ class InspectedNode:
         return pods, containers
 
 
-@old_parameters(silent="error")
 @dataclass(frozen=True)
 class ApiFacts:
     """The facts from the API.
@@ -114,9 +108,6 @@ class ApiFacts:
 
     sections: Mapping[str, str] = field(default_factory=dict)
     error: str = ""
-
-    # Name of earlier releases.
-    silent = OldName("error")
 
     def pods(self, node: str) -> dict[str, Pod]:
         """Return {uid: pod} of a node's pods."""
@@ -168,7 +159,3 @@ def _to_pod(item: Mapping[str, Any]) -> Pod:
         told_by=source,
         ending=bool(item.get("ending")),
     )
-
-
-# Name of earlier releases.
-NodeFacts = InspectedNode

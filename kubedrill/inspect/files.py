@@ -163,7 +163,3 @@ def _list_logs(instance: ComponentInstance, node: InspectedNode) -> Iterator[Com
     elif pod:
         directory = f"/var/log/pods/{pod.namespace}_{pod.name}_{pod.uid}/{kind.container}"
         yield ComponentFile(directory, "log", "node", exists=directory in node.files)
-
-
-# Name of earlier releases.
-of = files_of

@@ -251,8 +251,3 @@ def _static_pod_name(manifest: dict[str, Any], node: InspectedNode) -> str:
 def _list_container_names(manifest: dict[str, Any]) -> list[str]:
     pod_spec = manifest.get("spec") or {}
     return [str(container.get("name")) for container in pod_spec.get("containers") or []]
-
-
-# Names of earlier releases.
-Found = ComponentInstance
-on_node = find_instances

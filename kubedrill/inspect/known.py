@@ -88,8 +88,3 @@ def kinds(*, external: bool) -> tuple[ComponentKind, ...]:
 
 
 NAMES = tuple(kind.name for kind in KINDS)
-
-
-# Names of earlier releases.
-Kind = ComponentKind
-Place = Placement

@@ -152,7 +152,3 @@ class Component:
     def source(self, name: str) -> Source | None:
         """Return the source of that name; None if it is missing."""
         return next((source for source in self.sources if source.name == name), None)
-
-
-# Name of earlier releases.
-File = ComponentFile

@@ -263,13 +263,3 @@ def read_metric_label(metrics: str, metric: str, name: str) -> str:
     """Return the value of a metric's label; '' if there is none."""
     match = re.search(rf'^{metric}\{{[^}}]*\b{name}="([^"]*)"', metrics, re.MULTILINE)
     return match.group(1) if match else ""
-
-
-# Names of earlier releases.
-Answer = UrlResponse
-answer = parse_response
-data = parse_json_response
-label = read_metric_label
-unit = parse_unit_properties
-paths = parse_inodes
-field = read_field

@@ -7,7 +7,6 @@ from dataclasses import asdict, dataclass
 from itertools import groupby
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.inspect import explain
 from kubedrill.inspect.model import Check, Component, ComponentFile, Gate, Source
 from kubedrill.terminal.console import join_first
@@ -48,7 +47,6 @@ def blocks(components: Sequence[Component], *, detailed: bool, explained: bool) 
         yield from details(component, explained=explained)
 
 
-@old_parameters(one="component")
 def as_data(component: Component, *, explained: bool) -> dict[str, Any]:
     """Return a component as data for JSON. With `explained`, each flag has its explanation."""
     data = asdict(component)
@@ -76,7 +74,6 @@ def overview(components: Sequence[Component]) -> Iterator[Block]:
         yield Block(node, COLUMNS, rows, reasons)
 
 
-@old_parameters(one="component")
 def details(component: Component, *, explained: bool) -> Iterator[Block]:
     """Yield blocks with all about one component. With `explained`, explain flags and fields."""
     yield _tabulate_summary(component)

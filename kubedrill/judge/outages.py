@@ -20,7 +20,6 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, groupby, pairwise, product
 
-from kubedrill._renamed import old_parameters
 from kubedrill.judge.measurement import Measurement, find_largest
 from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Sample, Window
 
@@ -77,7 +76,6 @@ def percentile(values: Sequence[float], percent: float) -> float:
     return sorted(values)[max(rank, 1) - 1]
 
 
-@old_parameters(lane="probe_info")
 def compute_figures(
     probe_info: ProbeInfo,
     samples: Iterable[Sample],
@@ -374,13 +372,3 @@ def list_skipped(
             count = math.floor((later - earlier) / interval + 2 - _SKIP_FACTOR) - 1
             skipped += [earlier + number * interval for number in range(1, count + 1)]
     return skipped
-
-
-# Names of earlier releases.
-counted = list_gaps_in_period
-UNSEEN = MAX_PAUSE_SECONDS
-together = measure_longest_overlap
-downtime = list_outage_windows
-refused = list_refusal_windows
-gaps = list_gaps
-figures = compute_figures

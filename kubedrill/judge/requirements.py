@@ -11,7 +11,6 @@ from dataclasses import asdict, replace
 from itertools import combinations
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.judge import limit_words, limits, outages
 from kubedrill.judge.limits import (
     DOWNTIME,
@@ -155,7 +154,6 @@ def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -
     return replace(requirement, text=f"{title}: no failed request", measured=measured, rule=rule)
 
 
-@old_parameters(one="requirement")
 def mark_undecided(requirement: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
     """Return a requirement as undecided, since the cluster is not to blame."""
     return replace(requirement, ok=False, undecided=cause, excuse=excuse)
@@ -193,7 +191,6 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
     return mark_undecided(requirement, f"the state was read only every {every:g} s")
 
 
-@old_parameters(lanes="probes")
 def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
     """Return the requirement that no two probes had their connections refused at the same time.
 
@@ -294,7 +291,6 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
     )
 
 
-@old_parameters(lanes="probes")
 def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
     """Return an undecided requirement if a probe never got a good response.
 
@@ -323,15 +319,6 @@ def describe_undecided(requirements: Iterable[Requirement]) -> list[str]:
     return descriptions
 
 
-@old_parameters(one="requirement")
 def is_proven_failure(requirement: Requirement) -> bool:
     """Return whether a requirement is missed, and no busy host or late sample can explain that."""
     return not requirement.ok and requirement.proven
-
-
-# Names of earlier releases.
-USUAL = USUAL_INTERVAL_SECONDS
-excused = mark_undecided
-proven = is_proven_failure
-undecided = describe_undecided
-FEWEST = MIN_REQUESTS

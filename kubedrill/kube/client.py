@@ -5,9 +5,8 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from kubedrill._renamed import moved_names
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import namespaces, objects, plugins, snapshots
 from kubedrill.kube.access.certificate_login import CertificateLogin
@@ -398,18 +397,3 @@ def translate_connection_errors() -> Iterator[None]:
         raise ApiUnavailable(
             "the API does not respond", evidence=[connection_errors.describe_cause(error)]
         ) from error
-
-
-# Keep `preload` importable from this module, where earlier releases defined it.
-_MOVED = {"preload": "kubedrill.kube.access.credentials"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)
-
-
-# Aliases under the names that earlier releases used.
-PRIORITIES = PRIORITY_CLASSES_CHECK
-ROLES = ROLES_CHECK
-connection = create_library_client
-translated = translate_connection_errors
-unanswered = is_connection_failure
-unready = list_unready_servers

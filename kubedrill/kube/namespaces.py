@@ -27,7 +27,3 @@ EXPENDABLE_IN_DRILLS = (*CLUSTER_NAMESPACES, PROBES, DRILLS)
 # A lab starts only if all pods are in these namespaces. DRILLS is not among them, because pods
 # there mean that a drill is using the cluster.
 EXPECTED_IN_LABS = (*CLUSTER_NAMESPACES, PROBES)
-
-
-# Alias under the name that earlier releases used.
-OWNER = OWNER_LABELS

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from kubedrill._renamed import moved_names
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.access.rbac import rule, service_account_with_role
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
@@ -232,8 +231,3 @@ class _DumperWithoutAnchors(SafeDumper):
 _DumperWithoutAnchors.add_implicit_resolver(
     "tag:yaml.org,2002:float", re.compile(f"(?:{NEEDS_QUOTES.pattern})$"), list("yYnN-+.0123456789")
 )
-
-# Keep `free_subnet` importable from this module, where earlier releases defined it.
-_MOVED = {"free_subnet": "kubedrill.kube.subnets"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

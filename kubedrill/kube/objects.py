@@ -168,12 +168,3 @@ def last_seen(event: Object) -> float:
         or event.get("firstTimestamp")
         or event["metadata"].get("creationTimestamp")
     )
-
-
-# Aliases under the names that earlier releases used.
-containers = list_container_statuses
-machine = read_platform
-moment = parse_time
-ready = find_ready_condition
-restarts = count_restarts
-taints = list_taints

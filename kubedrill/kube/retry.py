@@ -47,7 +47,3 @@ def retry_until_answered(
         transient=(client.ApiUnavailable,),
         clock=clock,
     )
-
-
-# Alias under the name that earlier releases used.
-take = retry_until_answered

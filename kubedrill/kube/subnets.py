@@ -232,10 +232,3 @@ def _find_last_free(
             if subnet:
                 return subnet
     return None
-
-
-# Aliases under the names that earlier releases used.
-Change = SubnetClash
-changes = find_clashes
-engine_pools = docker_pools
-settled = apply_replacements

@@ -215,7 +215,3 @@ def _check_drills(section: str, names: Collection[str], drills: Sequence[str]) -
     for name in names:
         if name not in drills:
             yield f"{section}: there is no drill '{name}'{did_you_mean(name, list(drills))}"
-
-
-# An alias under which earlier releases exported this name.
-Exception_ = SkipRule

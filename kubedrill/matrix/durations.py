@@ -90,9 +90,3 @@ def _find_node_traits(recorded_cluster: str, wanted_cluster: str) -> frozenset[s
     # Ignore "parts=...", a fingerprint of the nodes' software versions: it hardly affects the time.
     traits = frozenset(word for word in extra_words if not word.startswith("parts="))
     return traits if traits <= {EMULATED, PACKAGES} else None
-
-
-# Aliases under which earlier releases exported these names.
-FEWEST = MIN_RUNS
-NEWEST = MAX_RUNS
-measured = build_duration_lookup

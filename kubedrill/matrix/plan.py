@@ -341,11 +341,3 @@ def _choose_settings(cell: Cell, drills: Sequence[Scenario]) -> dict[str, Any]:
     if hollow:
         settings["hollow"] = hollow
     return settings
-
-
-# Aliases under which earlier releases exported these names.
-Measured = DurationLookup
-from_data = parse_jobs
-plan = build_plan
-shard = select_shard
-Plan = MatrixPlan

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
-from kubedrill._renamed import OldName
 from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
 from kubedrill.results.run import Outcome, ProbeInfo
 from kubedrill.system.masking.masks import SECRETS
@@ -41,11 +40,6 @@ class Probe(Protocol):
     def close(self) -> None:
         """Close connections and end threads. The sampler sends no request after this call."""
         return
-
-    # `lane` is the attribute's name in earlier releases. It is hidden from type checkers, so that
-    # they do not require it of implementations.
-    if not TYPE_CHECKING:
-        lane = OldName("probe_info")
 
 
 def repeated_after_login(
@@ -82,9 +76,3 @@ def shorten_body(body: bytes, limit: int = 120) -> str:
     """Return the beginning of an answer's body, on one line."""
     beginning = SECRETS.in_bytes(body)[: 4 * limit].decode(errors="replace")  # 4 bytes a character
     return " ".join(beginning.split())[:limit]
-
-
-# Names of earlier releases.
-brief = shorten_body
-unanswered_read = classify_unanswered_read
-Answered = ProbeResult

@@ -25,7 +25,3 @@ class CpuProbe(Probe):
     def close(self) -> None:
         """Append a last reading, so that the log covers the run to its end."""
         self._cpu_log.note()
-
-
-# Name of earlier releases.
-Cores = CpuProbe

@@ -404,10 +404,3 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
         parts.append(data[content_start:content_end])
         position = content_end + len(_CRLF)
     return b"".join(parts), data[position:], False
-
-
-# Names of earlier releases.
-Answer = HttpResponse
-Endpoint = SocketAddress
-Login = Authenticator
-MOST = MAX_READ_BYTES

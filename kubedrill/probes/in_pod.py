@@ -20,9 +20,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.network import to_yaml
@@ -48,7 +47,6 @@ _CRI_LINE = re.compile(r"[^ ]* (?P<stream>stdout|stderr) (?P<tags>[^ ]*)( (?P<te
 _QUOTED_ARGUMENT = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
-@old_parameters(lane="probe_info")
 @dataclass(frozen=True)
 class PodProbe:
     """A probe that runs in the probe pod.
@@ -91,9 +89,6 @@ class PodProbe:
         """Name of the environment variable, and key in the Secret, for a confidential target."""
         return self.probe_info.name.upper().replace("-", "_")
 
-    # Name of earlier releases.
-    lane = OldName("probe_info")
-
 
 @dataclass(frozen=True)
 class ProbePodTuning:
@@ -108,7 +103,6 @@ class ProbePodTuning:
     addresses: Mapping[str, str] = field(default_factory=dict)
 
 
-@old_parameters(lanes="probes")
 @dataclass(frozen=True)
 class PodSamples:
     """The parsed content of the probe pod's log.
@@ -126,11 +120,7 @@ class PodSamples:
     noise: tuple[str, ...]
     version: int = 0
 
-    # Name of earlier releases.
-    lanes = OldName("probes")
 
-
-@old_parameters(lanes="probes")
 def build_arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
     """Return the arguments with which the program `probe` samples probes."""
     probe_arguments = [probe.argument() for probe in probes if not probe.uses_api]
@@ -177,7 +167,6 @@ def build_probe_resources(
     )
 
 
-@old_parameters(lanes="probes")
 def pod_manifest(
     name: str,
     node: str,
@@ -371,17 +360,3 @@ def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSa
     for name, probe_samples in samples.probes.items():
         converted[name] = tuple(convert(sample) for sample in probe_samples)
     return replace(samples, probes=converted)
-
-
-# Names of earlier releases.
-PodLane = PodProbe
-placed = convert_times
-LOGS = POD_LOGS_DIRECTORY
-moments = list_log_times
-unwrap = unwrap_cri_lines
-arguments = build_arguments
-
-# Released names that have moved to other modules.
-_MOVED = {"log_lines": "kubedrill._compat.drills", "while_off": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

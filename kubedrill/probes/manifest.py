@@ -28,7 +28,3 @@ def manifest() -> str:
         "data": {"purpose": "read by kubedrill's probes, again and again"},
     }
     return to_yaml([namespace, config_map])
-
-
-# Name of earlier releases.
-READ = READ_CONFIG_MAP

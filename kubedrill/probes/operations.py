@@ -103,8 +103,3 @@ def parse_content(answer: HttpResponse) -> Content:
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise WrongAnswer(shorten_body(answer.body)) from error
     raise WrongAnswer(shorten_body(answer.body))
-
-
-# Names of earlier releases.
-content = parse_content
-numbers_of = read_numbers

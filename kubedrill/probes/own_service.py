@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import unquote, unquote_plus, urlsplit
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.application.requests import KUBELET_SUCCESS_CODES, Request
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
@@ -148,9 +147,6 @@ class UserService:
             query = f"labelSelector=kubernetes.io/service-name%3D{name}"
             fields["endpoints"] = {"path": f"{path}?{query}", "port": self.held_port}
         return json.dumps(fields | {key: value for key, value in optional.items() if value})
-
-    # Name of earlier releases.
-    lane = OldName("probe_name")
 
 
 def make_name_unique(service: UserService, others: Iterable[UserService]) -> UserService:
@@ -357,7 +353,6 @@ def _list_ports(manifest: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
 class UserUrlProbe(Probe):
     """A probe that asks a URL from this host, over a new connection each time."""
 
-    @old_parameters(lane="probe_info")
     def __init__(self, probe_info: ProbeInfo, service: UserService) -> None:
         self.probe_info = probe_info
         self._service = service
@@ -492,13 +487,3 @@ def _parse_headers(texts: Iterable[str]) -> tuple[tuple[str, str], ...]:
     if any(name.lower() == "host" for name, _ in headers):
         raise InvalidSpec("the header Host has a flag of its own", todo=["write --host NAME"])
     return tuple(headers)
-
-
-# Names of earlier releases.
-OwnService = UserService
-OwnUrl = UserUrlProbe
-of_url = parse_url_flag
-of_service = parse_service_flag
-place = read_namespace_and_name
-located = add_service_url
-require_good = require_good_response

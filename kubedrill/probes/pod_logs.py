@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host.clock import RunClock
 from kubedrill.probes import in_pod
@@ -120,7 +119,6 @@ class PodLogs:
         with self._lock:
             return [_parse_log(log, started, run) for log in self._logs.values()]
 
-    @old_parameters(lane="probe")
     def silent_for(self, probe: str) -> float:
         """Return the seconds since a probe's last successful response, as of the last read."""
         with self._lock:
@@ -163,7 +161,3 @@ class PodLogs:
         # This loop runs once if the newest line is a sample, and otherwise not at all.
         for _, ended in in_pod.list_log_times(log.lines[-1:]):
             log.lag = min(log.lag, self._clock() - ended)
-
-
-# Name of earlier releases.
-LINGER = STOP_DELAY_SECONDS

@@ -9,7 +9,6 @@ import time
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill._renamed import old_parameters
 from kubedrill.probes.base import (
     Probe,
     ProbeResult,
@@ -40,7 +39,6 @@ class ApiRead(Probe):
             ConfigMap may not have been written yet.
     """
 
-    @old_parameters(lane="probe_info")
     def __init__(
         self,
         probe_info: ProbeInfo,
@@ -130,7 +128,6 @@ class HttpService(Probe):
         proxy: URL of an HTTP proxy; '' for none.
     """
 
-    @old_parameters(lane="probe_info")
     def __init__(self, probe_info: ProbeInfo, urls: Sequence[str], proxy: str = "") -> None:
         self.probe_info = probe_info
         targets = []

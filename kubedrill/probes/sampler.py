@@ -19,7 +19,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TextIO
 
-from kubedrill._renamed import OldName, old_signature
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Probe
 from kubedrill.results.run import Sample
@@ -68,8 +67,6 @@ class RunPace:
         return stop.wait(seconds) if seconds > 0 else stop.is_set()
 
 
-# The decorator keeps the constructor arguments of earlier releases working.
-@old_signature("kubedrill._compat.old_forms:init_with_missed")
 @dataclass(frozen=True)
 class Recording:
     """The results of a sampler.
@@ -261,9 +258,6 @@ class Sampler:
         self._output_file.write("".join(sample.to_line() for sample in new_samples))
         self._output_file.flush()
         self._written_count += len(new_samples)
-
-    # Name of earlier releases.
-    lane = OldName("probe_info")
 
 
 def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:

@@ -136,7 +136,3 @@ def _resolve(host: str, deadline: float) -> list[str]:
         addresses = cached
     _address_cache[host] = time.monotonic(), addresses
     return addresses
-
-
-# Name of earlier releases.
-left = seconds_until

@@ -19,7 +19,6 @@ import time
 from collections.abc import Callable
 from urllib.parse import quote
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Probe, ProbeResult, shorten_body
 from kubedrill.probes.http import (
@@ -51,7 +50,6 @@ class Watch(Probe):
         recent: maximum age of the newest acknowledgement, in seconds; 5 intervals by default.
     """
 
-    @old_parameters(lane="probe_info")
     def __init__(
         self,
         probe_info: ProbeInfo,

@@ -26,7 +26,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.writes import Write
 from kubedrill.probes.base import Probe, ProbeResult, repeated_after_login, shorten_body
@@ -93,7 +92,6 @@ class ApiWrite(Probe):
         timeout: seconds that the sampler gives each write. This decides the number of lists.
     """
 
-    @old_parameters(lane="probe_info")
     def __init__(
         self,
         probe_info: ProbeInfo,

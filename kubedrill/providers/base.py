@@ -435,12 +435,3 @@ class ClusterNodes(Protocol):
             NotFound: the node is missing.
         """
         ...
-
-
-# Aliases for code that was written against earlier releases.
-Changeable = Resizable
-Computers = ClusterNodes
-KUBERNETES = KUBERNETES_ROLES
-Keeper = CheckpointStore
-Particular = ProviderHooks
-Saved = Checkpoint

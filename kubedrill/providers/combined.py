@@ -176,7 +176,3 @@ class AllProviders:
             if cluster in provider.clusters():
                 return kind
         return CONTAINERS
-
-
-# Alias for code that was written against earlier releases.
-Places = AllProviders

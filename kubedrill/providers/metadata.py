@@ -5,9 +5,6 @@ A later command reads the marker files to learn how far an earlier, perhaps inte
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from kubedrill._renamed import moved_names
 from kubedrill.errors import NoAnswer, NotFound
 from kubedrill.providers.base import Node
 from kubedrill.providers.record import WAS_READY as WAS_READY
@@ -50,25 +47,3 @@ def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
             (key `record.RESTORING`); '' if no restore is unfinished.
     """
     require_finished(name, {"restore": checkpoint})
-
-
-# Aliases for code that was written against earlier releases.
-JOINED = JOINED_MARKER_FILE
-READY = READY_MARKER_FILE
-half_restored = describe_unfinished_restore
-need_restored = require_no_unfinished_restore
-
-# Names that earlier releases exported from this module, and where each is defined. They are
-# imported on first access.
-_MOVED = {
-    "ADDING": "kubedrill.providers.record",
-    "REMOVING": "kubedrill.providers.record",
-    "RESTORING": "kubedrill.providers.record",
-    "SOURCE": "kubedrill.providers.record",
-    "UPGRADING": "kubedrill.providers.record",
-    "change": "kubedrill.providers.record",
-    "metadata": "kubedrill._compat.clusters",
-    "record": "kubedrill._compat.clusters:record_spec",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

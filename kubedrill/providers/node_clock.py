@@ -24,7 +24,3 @@ def measure_seconds_ahead(node: Node, now: Callable[[], float] = time.time) -> f
     # Assume that the node read its clock halfway through the round trip.
     host_time = (before + now()) / 2
     return node_time - host_time
-
-
-# Alias for code that was written against earlier releases.
-ahead = measure_seconds_ahead

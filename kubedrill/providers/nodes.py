@@ -56,9 +56,3 @@ def as_written(component: str, manifest: str) -> str:
         # Compare the two sorted lists.
         '[ "$wanted" = "$flags" ] || { echo its flags differ from its manifest; exit 1; }'
     )
-
-
-# Aliases for code that was written against earlier releases.
-in_order = sort_by_role_and_number
-of_role = filter_by_role
-until_api_serves = await_api_server

@@ -10,7 +10,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import Parts, from_json, to_json
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
@@ -210,7 +209,6 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
     return network.metadata
 
 
-@old_parameters(metadata="strings")
 def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
     """Replace all strings that are stored with a cluster."""
     if not isinstance(provider, Resizable):
@@ -250,8 +248,3 @@ def describe(name: str, task: Task, what: str) -> str:
     """
     description = _TASKS[task].description.format(what)
     return f"unfinished {description} (continue: {resume_command(name, task, what)})"
-
-
-# Names of earlier releases.
-again = resume_command
-told = describe

@@ -10,9 +10,7 @@ import math
 import os
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.docker import docker_host, engine
 from kubedrill.host.docker.docker_host import DockerHost
@@ -147,20 +145,3 @@ def stretch_timeout(seconds: float, slow: float) -> float:
 def clock_slowdown() -> str:
     """Return the factor by which a test has slowed down the clock, as text; '' if it has not."""
     return os.environ.get(SLOWED_CLOCK_VARIABLE, "")
-
-
-# Aliases for code that was written against earlier releases.
-REFERENCE = SHELL_LOOP_SECONDS
-TIMED = TIMED_SHELL_LOOP
-of = measure_docker_host
-patience = stretch_factor
-this_machine = measure_this_machine
-
-# Names that earlier releases exported from this module, and where each is defined.
-_MOVED = {
-    "WORK": "kubedrill._compat.clusters",
-    "factor": "kubedrill._compat.clusters",
-    "measure": "kubedrill._compat.clusters",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

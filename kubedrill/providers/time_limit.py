@@ -29,8 +29,3 @@ def has_timed_out(status: int, seconds: float | None, began: float) -> bool:
         return False
     elapsed = time.monotonic() - began
     return elapsed >= seconds
-
-
-# Aliases for code that was written against earlier releases.
-limited = with_timeout
-ran_out = has_timed_out

@@ -6,7 +6,6 @@ import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from kubedrill._renamed import old_signature
 from kubedrill.host.doctor import DoctorFinding
 from kubedrill.kube import objects, snapshots
 from kubedrill.kube.objects import Object
@@ -53,8 +52,6 @@ def list_nodes(kubectl: Kubectl) -> list[Object]:
     return nodes
 
 
-# The decorator keeps the arguments of earlier releases working.
-@old_signature("kubedrill._compat.old_forms:judge_remote_cluster")
 def judge(
     nodes: Sequence[Object],
     lacking: Sequence[Right],

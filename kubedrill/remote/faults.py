@@ -105,7 +105,3 @@ def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
             pod = adapt_object(yaml.safe_load(fault.manifest), cluster)
             return replace(fault, manifest=to_yaml([pod]))
     return fault
-
-
-# Name of earlier releases.
-bearable = for_shared_cluster

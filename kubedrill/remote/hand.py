@@ -263,7 +263,3 @@ def _check_running(live_pod: dict[str, Any]) -> CheckResult:
             reasons.append(f"{waiting['reason']}: {waiting.get('message', '')}")
     description = "; ".join(reasons) or status.get("phase", "the pod was just created")
     return status.get("phase") == "Running", description
-
-
-# Name of earlier releases.
-Hand = NodeShell

@@ -168,8 +168,3 @@ class RemoteNodes:
             evidence=[f"nodes: {', '.join(node.name for node in self.nodes)}"],
             todo=["see: kubectl get nodes"],
         )
-
-
-# Names of earlier releases.
-Desk = LocalKubectl
-RemoteComputers = RemoteNodes

@@ -123,7 +123,3 @@ def _adapt_pod_spec(pod_spec: dict[str, Any], cluster: ForeignCluster) -> None:
             "imagePullPolicy": "IfNotPresent",
             "securityContext": _CONTAINER_SECURITY,
         }
-
-
-# Name of earlier releases.
-adapted = adapt_object

@@ -183,7 +183,3 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
 
 def _match_platform(node: _NodeTraits) -> NodePlatform:
     return next((platform for platform, matches in _PLATFORMS if matches(node)), UNKNOWN)
-
-
-# Name of earlier releases.
-Platform = NodePlatform

@@ -386,12 +386,3 @@ def _to_resource_attributes(right: Right) -> dict[str, str]:
         "namespace": right.namespace,
         "name": right.name,
     }
-
-
-# Names of earlier releases.
-NODES = NODE_SHELL_NAMESPACE
-BY_API = API_DRILL_RULES
-ON_NODES = NODE_DRILL_RULES
-described = describe_rights
-missing = list_missing
-own_objects = build_namespace_objects

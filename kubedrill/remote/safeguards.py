@@ -86,10 +86,3 @@ def is_control_plane(node: Object) -> bool:
 
 def name_of(node: Object) -> str:
     return str(node["metadata"]["name"])
-
-
-# Names of earlier releases.
-needed = explain_why_needed
-hosts = list_schedulable
-refusals = explain_refusals
-unready = list_unready

@@ -95,9 +95,3 @@ def disarm(mark: str) -> list[str]:
 
 def _unit(mark: str) -> str:
     return f"kubedrill-heal-{mark}"
-
-
-# Names of earlier releases.
-NOW = UNDO_NOW_SCRIPT
-LIMIT = UNDO_AFTER_SECONDS
-scripts = build_undo_scripts

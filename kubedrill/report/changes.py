@@ -16,7 +16,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import pairwise
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config.versions import minor_of
 from kubedrill.host.cpu import DISTURBED_SHARE
 from kubedrill.results import stored_words
@@ -168,7 +167,6 @@ def series(records: Iterable[Record]) -> list[Series]:
     return list(series_by_key.values())
 
 
-@old_parameters(one="trend")
 def change_of(trend: Series) -> Change | None:
     """Return the change of a series, or None if it has none or cannot be judged."""
     if trend.disturbed or trend.short:
@@ -241,13 +239,3 @@ def count_series(records: Iterable[Record]) -> Counted:
         disturbed=sum(trend.disturbed for trend in trends),
         short=sum(trend.short for trend in trends),
     )
-
-
-# Names of earlier releases.
-EARLIER = MAX_EARLIER_VALUES
-FEWEST = MIN_EARLIER_VALUES
-LATELY = MIN_ALLOWED_PAUSE
-SHARE = MIN_CHANGE_SHARE
-SECONDS = MIN_CHANGE_SECONDS
-going_on = select_active
-counted = count_series

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.judge.words.requirement_sentences import describe_recovery, name_target
 from kubedrill.report.formatting import (
     NO_VALUE,
@@ -146,13 +144,3 @@ def _describe_latency(figures: ProbeFigures, period: str) -> str:
     if not percentiles:
         return NO_VALUE
     return f"{milliseconds(percentiles.get('p50'))} / {milliseconds(percentiles.get('p95'))}"
-
-
-# Released names that have moved to other modules.
-_MOVED = {"headline": "kubedrill._compat.drills", "worst": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)
-
-
-# Name of earlier releases.
-paired = pair_probes_with_figures

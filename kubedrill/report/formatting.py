@@ -102,10 +102,3 @@ def format_pairs(values: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
         (str(key), value if isinstance(value, str) else json.dumps(value, default=str))
         for key, value in values.items()
     )
-
-
-# Names of earlier releases.
-NOTHING = NO_VALUE
-parsed = parse_start_time
-plain = format_pairs
-bounded = format_with_bound

@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import quote
 
-from kubedrill._renamed import MovedMember, old_signature
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.judge.words.requirement_sentences import shorten_nodes
@@ -18,8 +17,6 @@ from kubedrill.results import run as runs
 from kubedrill.results import run_files
 
 
-# The decorator keeps the constructor arguments of earlier releases working.
-@old_signature("kubedrill._compat.old_forms:init_with_figure")
 @dataclass(frozen=True)
 class IndexEntry:
     """One run in the index. If its report is broken, only the first four fields are set.
@@ -44,9 +41,6 @@ class IndexEntry:
     duration: str = ""
     kubernetes: str = ""
     report_file: Path | None = field(default=None, kw_only=True, compare=False, repr=False)
-
-    # An attribute of earlier releases, which is implemented in `_compat`.
-    figure = MovedMember("kubedrill._compat.old_forms:figure")
 
 
 def index(folder: Path) -> Path:
@@ -105,7 +99,3 @@ def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> I
         kubernetes=run.kubernetes,
         report_file=file,
     )
-
-
-# Name of earlier releases.
-Entry = IndexEntry

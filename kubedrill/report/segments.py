@@ -114,9 +114,3 @@ def _build_segment(stretch: _Stretch) -> Segment:
         slowest=latencies[-1],
         details=tuple(details.most_common(3)),
     )
-
-
-# Names of earlier releases.
-LIMIT = MAX_SEGMENTS
-WORST = OUTCOMES_WORST_FIRST
-PATIENCE = MAX_PAUSE_INTERVALS

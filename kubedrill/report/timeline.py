@@ -544,12 +544,3 @@ def _format_tooltip(lines: Sequence[str]) -> str:
 def _escape(text: str) -> str:
     # Plotly interprets some HTML in texts, such as links.
     return html.escape(text, quote=False)
-
-
-# Names of earlier releases.
-ROW = ROW_PIXELS
-LABEL = LABEL_OFFSET
-BAR = BAR_OFFSET
-HEIGHT = BAR_HEIGHTS
-CLOSE = MIN_LABEL_DISTANCE
-extent = find_timeline_end

@@ -200,10 +200,3 @@ def _describe_point(point: Point) -> str:
 def _timestamp(point: Point) -> float:
     start = formatting.parse_start_time(point.at)
     return start.timestamp() if start else 0.0
-
-
-# Names of earlier releases.
-Block = ChartGroup
-Line = ChartLine
-EDGE = MARGIN
-STYLES = STYLE_COUNT

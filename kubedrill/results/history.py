@@ -439,10 +439,3 @@ def _measure_waits(steps: Iterable[Step], cluster: str) -> dict[str, float]:
             name = f"{text} ({number})"
         seconds_by_wait[name] = round(step.measured, 2)
     return seconds_by_wait
-
-
-# Names of earlier releases.
-of_run = build_run_record
-of_bring_up = build_bring_up_record
-kept = parse_history
-Kept = ParsedHistory

@@ -189,11 +189,3 @@ def load(folder: Path) -> tuple[Operation, ...]:
     """Return the operations that `save` wrote, or raise OSError, ValueError or TypeError."""
     lines = (folder / FILE).read_text().splitlines()
     return tuple(Operation(**json.loads(line)) for line in lines)
-
-
-# Names of earlier releases.
-value = summarize_numbers
-complete = add_restores
-document = build_checker_input
-judgement = parse_judgement
-NOTHING = MISSING_VALUE

@@ -103,8 +103,3 @@ def read(folder: Path) -> Live | None:
         return cast("Live", from_json(Live, content))
     except (OSError, ValueError, TypeError, KeyError):
         return None
-
-
-# Names of earlier releases.
-going_on = publish_progress
-Present = DrillProgress

@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.config.parts import Parts
 from kubedrill.system.masking.masks import SECRETS
 
@@ -603,7 +602,6 @@ class RunInvocation:
     is_cluster_temporary: bool = False
 
 
-@old_parameters(reason="bare_reason")
 @dataclass(frozen=True)
 class Run:
     """A whole run, except for its samples, which have one file for each probe.
@@ -678,15 +676,3 @@ class Run:
     def has_stopped_early(self) -> bool:
         """Whether the drill did not run to its end."""
         return bool(self.ended)
-
-
-_MOVED = dict.fromkeys(
-    ("SCHEMA", "load", "read_samples", "samples_file", "save", "write_samples"),
-    "kubedrill.results.run_files",
-)
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)
-
-# Names of earlier releases.
-Lane = ProbeInfo
-LaneFigures = ProbeFigures

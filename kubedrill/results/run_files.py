@@ -10,7 +10,6 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any, get_args, get_origin, get_type_hints
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import from_plain
 from kubedrill.results import old_reports
 from kubedrill.results.run import Run, Sample
@@ -200,7 +199,6 @@ def from_json(kind: Any, value: Any) -> Any:
 _get_field_types = cache(get_type_hints)
 
 
-@old_parameters(lane="probe")
 def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
     """Write a probe's samples to samples/PROBE.jsonl, one a line, and return that file's path."""
     file = samples_file(folder, probe)
@@ -209,13 +207,11 @@ def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
     return file
 
 
-@old_parameters(lane="probe")
 def samples_file(folder: Path, probe: str) -> Path:
     """Return the path of a probe's samples in the directory of a run."""
     return folder / "samples" / f"{probe}.jsonl"
 
 
-@old_parameters(lane="probe")
 def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
     """Return the samples that `write_samples` wrote, up to the first line that was cut off.
 

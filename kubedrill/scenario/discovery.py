@@ -145,7 +145,3 @@ def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list
 
     user_names = {drill(item).name for item in found if not is_built_in(item)}
     return [item for item in found if not is_built_in(item) or drill(item).name not in user_names]
-
-
-# Names of earlier releases.
-own = built_in_directory

@@ -12,7 +12,6 @@ import inspect
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.application import secret_objects
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
@@ -297,7 +296,6 @@ class Lab:
         if omissions.explain_exemption(omission, set(DrillClaim)):
             self.note(text)
 
-    @old_parameters(found="chosen")
     def target(self, chosen: Target) -> Target:
         """Log which node was chosen as a target and why, add that to the report, and return it."""
         source = f" ({chosen.why})" if chosen.why else ""
@@ -626,7 +624,6 @@ class Lab:
         """
         return True
 
-    @old_parameters(lane="probe")
     def figures(self, probe: str) -> ProbeFigures:
         """Return the figures of a probe. They are available once sampling has ended."""
         figures = self.monitor.figures(probe, self.windows())
@@ -651,7 +648,6 @@ class Lab:
             for span in self.spans
         ]
 
-    @old_parameters(lane="probe")
     def require_downtime(
         self,
         probe: str,
@@ -674,7 +670,6 @@ class Lab:
         limit = RequestLimit(DOWNTIME, at_most, as_window(between))
         self.probe_limits.require(probe, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
-    @old_parameters(lane="probe")
     def require_recovery(
         self, probe: str, at_most: float, *, between: Between = None, when: str = ""
     ) -> float:
@@ -687,12 +682,10 @@ class Lab:
         """
         return self.probe_limits.require_recovery(probe, at_most, as_window(between), when)
 
-    @old_parameters(lane="probe")
     def require_no_failure(self, probe: str) -> None:
         """Require that every request of a probe succeeded."""
         self.probe_limits.require(probe, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
-    @old_parameters(lane="probe")
     def require_failures(
         self, probe: str, percent: float, *, between: Between = None, when: str = ""
     ) -> None:
@@ -702,7 +695,6 @@ class Lab:
         """
         self.probe_limits.require(probe, RequestLimit(FAILURES, percent, as_window(between)), when)
 
-    @old_parameters(lane="probe")
     def require_latency(
         self, probe: str, p99: float, *, between: Between = None, when: str = ""
     ) -> None:
@@ -724,7 +716,6 @@ class Lab:
         requirement = rules.within(text, ended - began, at_most, every)
         self.add_requirement(requirement, [(began, ended)], at_most)
 
-    @old_parameters(lanes="probes")
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
         """Require that no two of these probes had their connections refused at the same time.
 
@@ -793,7 +784,6 @@ class Lab:
         is_refused = bool(excuse and moments) and excusing.end_in_refusals(delays, self.monitor)
         return None if is_refused else excuse
 
-    @old_parameters(one="requirement")
     def add_requirement(
         self,
         requirement: Requirement,
@@ -823,13 +813,3 @@ class Lab:
             )
         self.requirements.append(requirement)
         self._narrator.requirement(requirement)
-
-    # Names of earlier releases.
-    aim = find_watched_node
-    computers = OldName("cluster_nodes")
-    has_lane = OldName("has_probe")
-    order = OldName("kubectl_retrying")
-
-
-# Name of earlier releases.
-AGAIN = baseline.RECOVERY_TIMEOUT

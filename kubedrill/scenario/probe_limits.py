@@ -6,7 +6,6 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from kubedrill._renamed import OldName
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.judge import causes, dns_outages, failures, limits, recovery_limits, requirements
 from kubedrill.judge.dns_outages import DNS_PROBE
@@ -231,6 +230,3 @@ class ProbeLimits:
             if new_requirement.state == "not met":
                 is_missed = True
         return longest
-
-    # Name of earlier releases.
-    linger = OldName("hello_linger_seconds")

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kubedrill._renamed import moved_names, old_signature
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
@@ -395,7 +394,6 @@ def pytest_pycollect_makeitem(
     return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
 
 
-@old_signature("kubedrill._compat.old_forms:sort_drills")
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out built-in drills that the user has replaced, and sort the drills.
 
@@ -524,9 +522,3 @@ def _is_drill_file(file: Path) -> bool:
         and file.parent.name == FOLDER
         and file.name not in ("conftest.py", "__init__.py")
     )
-
-
-# A released name that has moved to another module.
-_MOVED = {"says_nothing": "kubedrill._compat.drills"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

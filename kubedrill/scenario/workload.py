@@ -7,7 +7,6 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
-from kubedrill._renamed import old_parameters
 from kubedrill.faults.model import Target
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube import checks
@@ -243,7 +242,6 @@ def stateful_set(name: str, near: str) -> dict[str, Any]:
     return {**base, "kind": "StatefulSet", "spec": {**base["spec"], "serviceName": name}}
 
 
-@old_parameters(made="item")
 def tune_for_slow_nodes(item: dict[str, Any], slow: float) -> dict[str, Any]:
     """Return a Deployment with readiness probes for slow nodes: fewer, and with longer timeouts.
 
@@ -318,5 +316,3 @@ def manifest(*objects: dict[str, Any]) -> str:
 
 # Names of earlier releases.
 REQUESTS = {"cpu": build_resources()["requests"]["cpu"]}
-patient = tune_for_slow_nodes
-on_any_port = without_node_ports

@@ -147,9 +147,3 @@ def _is_hung_up(stream: TextIO | None) -> bool:
         poll.register(stream.fileno(), 0)
         return bool(poll.poll(0))
     return False
-
-
-# Aliases for code that was written against earlier releases.
-discard = redirect_to_dev_null
-heeded = raising_interrupts
-unread = handle_lost_output

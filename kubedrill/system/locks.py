@@ -212,8 +212,3 @@ def file_lock(path: str | Path) -> Iterator[None]:
 
     with FileLock(path):
         yield
-
-
-# Aliases for code that was written against earlier releases.
-in_turn = lock_briefly
-only_one = lock_cluster

@@ -153,8 +153,3 @@ def _ensure_xdg_directory(variable: str, fallback: str) -> Path:
             todo=[f"set {variable} to a directory that you can write to"],
         ) from error
     return directory
-
-
-# Aliases for code that was written against earlier releases.
-take_over = build_chown_command
-write_whole = write_atomically

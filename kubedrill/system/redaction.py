@@ -136,8 +136,3 @@ def _split_url(text: str) -> dict[str, str]:
     match = _URL_PARTS.fullmatch(text)
     assert match  # each part may be empty
     return match.groupdict("")
-
-
-# Aliases for code that was written against earlier releases.
-tree = redact_tree
-value = redact_value

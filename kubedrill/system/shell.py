@@ -456,9 +456,3 @@ def _decode(stream: str | bytes | None) -> str:
     if stream is None:
         return ""
     return stream if isinstance(stream, str) else stream.decode(errors="replace")
-
-
-# Aliases for code that was written against earlier releases.
-Ending = TerminalExit
-attended = run_on_terminal
-pasteable = format_command_line

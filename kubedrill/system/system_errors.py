@@ -146,10 +146,3 @@ def _describe_full_disks() -> list[str]:
 def _nearest_existing(directory: Path) -> Path:
     """Return the directory, or its nearest parent that exists."""
     return next(path for path in (directory, *directory.parents) if path.exists())
-
-
-# Aliases for code that was written against earlier releases.
-OTHER_FOLDERS = USE_OTHER_DISK_HINT
-explained = explain_error
-problem_with = why_unwritable
-unwritable = describe_unwritable_directories

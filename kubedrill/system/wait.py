@@ -187,7 +187,3 @@ def _describe_error(error: Exception) -> str:
     return (
         str(error) if isinstance(error, KubedrillError) else connection_errors.describe_cause(error)
     )
-
-
-# Alias for code that was written against earlier releases.
-Verdict = CheckResult

@@ -132,8 +132,3 @@ def _without_default_name(text: str) -> str:
     before_flag = rf"\binvoke (?:{_MAY_OMIT_NAME_PATTERN}){_END_OF_WORD}{arguments}"
     command = rf"({before_flag}) --name {default}{_END_OF_WORD}(?!.*--config)"
     return re.sub(command, r"\1", text)
-
-
-# Aliases for code that was written against earlier releases.
-called = record_program_call
-hinted = adapt_hints

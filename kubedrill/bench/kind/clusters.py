@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import OldName, old_parameters, old_signature
 from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
@@ -51,7 +50,6 @@ _SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
 _FLANNEL_MANIFEST = "/kind/flannel.yaml"
 
 
-@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Kind:
     """Runs kind on this machine.
@@ -223,12 +221,7 @@ class Kind:
             self._run_kind("export", "logs", str(directory), within=_DELETE_TIMEOUT)
         return directory
 
-    # Names of earlier releases.
-    engine = OldName("docker")
-    helps = OldName("list_workarounds")
 
-
-@old_parameters(place="platform")
 @contextlib.contextmanager
 def provide_kind(
     platform: Platform, kubernetes: str, console: Console, *, several: bool
@@ -290,8 +283,6 @@ def _write_docker_wrapper(
     file.chmod(0o755)
 
 
-@old_signature("kubedrill._compat.old_forms:has_envoy")
-@old_parameters(engine="docker")
 def has_envoy(docker: Docker, program: str) -> bool:
     """Return whether Envoy's own image exists here, or can be pulled.
 
@@ -309,7 +300,6 @@ def has_envoy(docker: Docker, program: str) -> bool:
     return pull.status == 0
 
 
-@old_parameters(engine="docker")
 def is_envoy_replaced(docker: Docker) -> bool:
     """Return whether the local image with Envoy's name is really kubedrill's HAProxy substitute."""
     if not docker.has_image(config.ENVOY):
@@ -353,8 +343,3 @@ def _await_ready(api: Kube, spec: ClusterSpec) -> None:
 def _build_spec(control_planes: int, workers: int) -> ClusterSpec:
     settings = {"name": NAME, "control_planes": control_planes, "workers": workers}
     return spec_loader.load(None, settings)
-
-
-# Aliases under which earlier releases exported these names.
-is_stand_in = is_envoy_replaced
-here = provide_kind

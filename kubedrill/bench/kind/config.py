@@ -169,13 +169,3 @@ def list_workarounds(
     if spec.control_planes > 1 and not envoy:
         workarounds.append(f"{ENVOY} is not available: HAProxy replaces it")
     return workarounds
-
-
-# Aliases under which earlier releases exported these names.
-cluster_config = build_cluster_config
-node_names = list_node_names
-flags = list_run_flags
-wrapper = build_wrapper_script
-entrance = find_endpoint_container
-helps = list_workarounds
-Image = KindImage

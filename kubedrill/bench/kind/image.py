@@ -10,7 +10,6 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import IO
 
-from kubedrill._renamed import old_parameters, old_signature
 from kubedrill.bench.kind import storage
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
@@ -58,7 +57,6 @@ def _starts_with_version(arguments: Sequence[str]) -> bool:
     return bool(arguments) and arguments[0][:1].isdigit()
 
 
-@old_signature("kubedrill._compat.old_forms:name_kind_image", is_old_call=_starts_with_version)
 def compute_node_image_name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the node image for these inputs. Its tag is a hash of them.
 
@@ -80,8 +78,6 @@ def compute_node_image_name(volume: str, suite: rootfs.Suite, compiler: str) -> 
     return f"kubedrill/kind-node:{tag}"
 
 
-@old_signature("kubedrill._compat.old_forms:ensure_kind_image")
-@old_parameters(engine="docker", cargo="bundle")
 def ensure(
     docker: Docker,
     planned: store.Store,
@@ -126,7 +122,6 @@ def ensure(
     return tag
 
 
-@old_signature("kubedrill._compat.old_forms:list_kind_images")
 def list_image_names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
     """Return the names of the images for kind that this checkout uses, which `prune` must keep.
 
@@ -148,7 +143,6 @@ def compute_balancer_name(suite: rootfs.Suite) -> str:
     return f"kubedrill/kind-balancer:{tag}"
 
 
-@old_parameters(engine="docker")
 def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Build the image that stands in for Envoy unless it exists, and return its name."""
     directory = _locate_recipes() / "balancer"
@@ -271,13 +265,3 @@ def _add_data(
     entry.size = size
     entry.mode = permissions
     tar.addfile(entry, data)
-
-
-# Aliases under which earlier releases exported these names.
-version = read_kind_version
-name = compute_node_image_name
-names = list_image_names
-balancer_name = compute_balancer_name
-wanted = belongs_in_node_image
-mode = choose_file_mode
-STAND_IN = REPLACEMENT_LABEL

@@ -74,8 +74,3 @@ def describe_images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.
         oci.Image(driver.provisioner, {f"/usr/local/bin/{binary}": volumes / binary}, [binary]),
         oci.Image(driver.helper, {}, ["sh"], scripted),
     ]
-
-
-# Aliases under which earlier releases exported these names.
-SCRIPTED = HELPER_BINARIES
-images = describe_images

@@ -148,11 +148,3 @@ def _explain_crash_loop(node: Node, crash: Crash) -> KubedrillError:
         evidence=[f"it said: {line}" for line in crash.words],
         todo=todo,
     )
-
-
-# Aliases under the names that earlier releases used.
-LOOK = PRINT_RESTARTS_AND_LOGS
-SLOW_TIMES = SLOW_RESTART_LIMIT
-TIMES = RESTART_LIMIT
-need_none = require_no_crash_loop
-seen = find_crashes

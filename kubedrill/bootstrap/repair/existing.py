@@ -263,8 +263,3 @@ def find_reset(nodes: Sequence[Node], joined_names: Collection[str]) -> dict[str
     """
     other_nodes = [node for node in nodes if node.name not in joined_names]
     return {node.name: node for node in other_nodes if reset_nodes.was_reset(node)}
-
-
-# Aliases under the names that earlier releases used.
-found = find_existing
-joined = find_joined

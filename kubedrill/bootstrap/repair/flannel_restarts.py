@@ -14,7 +14,6 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from kubedrill._renamed import OldName
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import Node
@@ -65,6 +64,3 @@ class FlannelRestarts:
         kubectl = ["kubectl", "--namespace", FLANNEL_NAMESPACE]
         on_node = f"--field-selector=spec.nodeName={node_name}"
         self.leader.run([*kubectl, "delete", "pod", "--wait=false", on_node])
-
-    # Alias under the name that earlier releases used.
-    look = OldName("restart_where_stuck")

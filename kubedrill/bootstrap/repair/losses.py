@@ -278,12 +278,3 @@ def _read_state(node: Node) -> str:
         return node.state()
     except NotFound:
         return "gone"
-
-
-# Aliases under the names that earlier releases used.
-checkpoints = list_checkpoints
-keep_disks = set_lost_disks_aside
-mark_cluster = write_ready_markers
-remains = list_remains
-require_majority = require_quorum
-without_network = missing_network_error

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from kubedrill._renamed import MovedMember, OldName, old_parameters, old_signature
 from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API_SECONDS, BringUpContext
 from kubedrill.bootstrap.repair import crash_loops
@@ -98,8 +97,6 @@ def _names_a_source(arguments: Sequence[object]) -> bool:
     return any(isinstance(argument, str) for argument in arguments[position_of_parts:])
 
 
-@old_signature("kubedrill._compat.old_forms:init_with_source", is_old_call=_names_a_source)
-@old_parameters(up="context")
 @dataclass(frozen=True)
 class FirstControlPlane:
     """The first control plane of a cluster, and the steps that create it.
@@ -117,7 +114,6 @@ class FirstControlPlane:
     proxy: str = ""
     parts: Parts = ()
 
-    @old_parameters(begun="kubelet_started")
     def begin(
         self, leader: Node, kubelet_started: threading.Event, balancer: Node | None
     ) -> StartingCluster:
@@ -469,16 +465,3 @@ class FirstControlPlane:
                 patience=speed.stretch_factor(self.context.slowdown()),
                 clock=self.context.environment.clock,
             )
-
-    # Aliases under the names that earlier releases used.
-    api_answers = OldName("await_api")
-    controllers_work = OldName("await_controllers")
-    is_ready = OldName("await_ready_api")
-    up = OldName("context")
-    source = MovedMember("kubedrill._compat.old_forms:source")
-
-
-# Aliases under the names that earlier releases used.
-FirstPlane = FirstControlPlane
-Start = StartingCluster
-why = prefer_init_error

@@ -9,7 +9,6 @@ import contextlib
 import threading
 from collections.abc import Mapping
 
-from kubedrill._renamed import MovedMember, OldName, old_parameters
 from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API_SECONDS, KUBEADM_SECONDS, BringUpContext
 from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
@@ -38,11 +37,9 @@ def _build_login_check(node: Node) -> str:
 
 
 class Joins:
-    @old_parameters(up="context")
     def __init__(self, context: BringUpContext) -> None:
         self._context = context
 
-    @old_parameters(made="boot", turn="api_ready")
     def join_worker(
         self, boot: Future[Node], key: str, discovery: str, api_ready: threading.Event
     ) -> None:
@@ -99,7 +96,6 @@ class Joins:
         for future in work:
             future.result()
 
-    @old_parameters(made="boot")
     def prepare_control_plane(self, boot: Future[Node], key: str, discovery: str) -> None:
         """Run the first phases of `kubeadm join`, which all control planes can run in parallel.
 
@@ -251,13 +247,3 @@ class Joins:
             node.run(["sh", "-c", deleted_nodes.REMOVE_FLANNEL_FILES])
         node.write(files)
         context.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)
-
-    # Aliases under the names that earlier releases used.
-    member = OldName("start_etcd_member")
-    plane = OldName("finish_control_plane")
-    prepare = OldName("prepare_control_plane")
-    until_it_votes = OldName("await_etcd_vote")
-    worker = OldName("join_worker")
-    announce = MovedMember("kubedrill._compat.old_forms:announce")
-    hasten_etcd = MovedMember("kubedrill._compat.old_forms:hasten_etcd")
-    until_it_begins = MovedMember("kubedrill._compat.old_forms:until_it_begins")

@@ -11,9 +11,7 @@ import pkgutil
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.application.metadata import key_of
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import renames
@@ -67,13 +65,3 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
 def _remove_file_positions(message: str) -> str:
     """Return a finding's message without the 'at FILE:LINE' at its end."""
     return re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", message)
-
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "changed": "kubedrill._compat.drills",
-    "examine": "kubedrill._compat.drills",
-    "takes_pods": "kubedrill.checkup.placement",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

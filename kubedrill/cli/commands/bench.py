@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from kubedrill._renamed import OldName
 from kubedrill.bench import compare, images, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, format_percent
@@ -149,10 +148,6 @@ class Sheet:
             f"the group {group}: the run ended before it" for group in self._unmeasured_groups
         ]
         return Bench(self.machine, tuple(self.figures), (*self.missing, *unmeasured))
-
-    # Names of earlier releases.
-    left_out = OldName("note_missing")
-    bench = OldName("to_bench")
 
 
 def _measure_kubedrill(

@@ -10,11 +10,10 @@ import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic import BaseModel
 
-from kubedrill._renamed import moved_names
 from kubedrill.application import objects, omissions
 from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters.cluster import Cluster
@@ -353,12 +352,3 @@ def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
             todo=["see the flags: invoke up --help"],
         )
     return values
-
-
-# An alias under which earlier releases exported this function.
-typed = convert_flags
-
-# Released names that have moved to other modules.
-_MOVED = {"down": "kubedrill.cli.commands.down", "status": "kubedrill.cli.commands.status"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -10,7 +10,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from kubedrill._renamed import old_parameters
 from kubedrill.cli import habits
 from kubedrill.cli.commands.operations import lock_cluster, require_healed
 from kubedrill.clusters import cluster, up
@@ -39,7 +38,6 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
-@old_parameters(lesson="name")
 def course(
     console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER
 ) -> None:
@@ -458,7 +456,3 @@ def _choose_next_lab(spec: ClusterSpec) -> CourseLab:
         )
     upcoming = study.list_upcoming(fitting_labs, solved_labs, progress.lab if progress else "")
     return upcoming[0] if upcoming else random.choice(fitting_labs)
-
-
-# An alias under which earlier releases exported this name.
-require_one = require_at_most_one_mode

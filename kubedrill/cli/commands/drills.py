@@ -6,10 +6,8 @@ import re
 import webbrowser
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from kubedrill import report as reports
-from kubedrill._renamed import moved_names
 from kubedrill.cli.commands import drill_list, dropping
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
@@ -330,12 +328,3 @@ def _build_no_history_error(skipped_count: int) -> NotFound:
             f"mv {history.file()}{{,.broken}}"
         ],
     )
-
-
-# An alias under which earlier releases exported this function.
-show = show_trends
-
-# A released name that has moved to another module.
-_MOVED = {"scenario": "kubedrill._compat.scenario_command"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

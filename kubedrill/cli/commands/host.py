@@ -9,9 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.bench.kind import image
 from kubedrill.bootstrap import node_specs
 from kubedrill.cli.commands.clusters import convert_flags
@@ -270,9 +268,3 @@ def _list_current_builds(docker: Docker) -> list[str]:
             *pods.names(rootfs.choose(), compiler),
         ]
     return names
-
-
-# A released name that has moved to another module.
-_MOVED = {"test": "kubedrill.cli.commands.testing"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

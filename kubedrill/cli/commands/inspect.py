@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict
-from typing import TYPE_CHECKING
 
 from kubedrill import dashboard as board
 from kubedrill import inspect
-from kubedrill._renamed import moved_names
 from kubedrill.clusters import cluster, lifecycle
 from kubedrill.clusters.health import outage
 from kubedrill.config import spec
@@ -98,9 +96,3 @@ def addons(console: Console, name: str, *, remove: bool) -> None:
             manager.remove(named_cluster, console.say)
         else:
             manager.install(named_cluster, console.say)
-
-
-# A released name that has moved to another module.
-_MOVED = {"course": "kubedrill.cli.commands.course"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

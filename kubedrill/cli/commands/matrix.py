@@ -401,9 +401,3 @@ def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job
             f"'{shard}' is not a part of the matrix", todo=["write K/N, such as 1/4 to 4/4"]
         )
     return planning.select_shard(jobs, int(match["part"]), int(match["count"]))
-
-
-# Aliases under which earlier releases exported these names.
-as_data = plan_as_data
-build_key = compute_cache_key
-skipped_rows = list_skipped_rows

@@ -328,8 +328,3 @@ def lock_cluster(console: Console, name: str) -> Iterator[tuple[Platform, Cluste
         # Read the cluster again: another process may have changed it just before the lock was
         # taken.
         yield platform, platform.attach(name)
-
-
-# Aliases under which earlier releases exported these functions.
-alone = lock_cluster
-need_checkpoint = require_checkpoint

@@ -100,8 +100,3 @@ def measure(
         ledger.add_run(run, directory)
         ledger.is_interrupted = endings.has_signal()
     return EXIT_STATUS[run.verdict]
-
-
-# Aliases under which earlier releases exported these names.
-STATUS = EXIT_STATUS
-image = export_probe_image

@@ -5,9 +5,7 @@ from __future__ import annotations
 import importlib.util
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.cli.commands import first_tests, host
 from kubedrill.config.node_settings import CONTAINERS, VMS
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
@@ -154,9 +152,3 @@ def _run_pytest(*arguments: str | Path) -> int:
     """Run tests on the user's terminal, and return pytest's exit status."""
     dry_run.stop_before_change()
     return shell.interactive(first_tests.build_pytest_command(*arguments))
-
-
-# A released name that has moved to another module.
-_MOVED = {"LEFT_OUT": "kubedrill.cli.commands.first_tests"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from invoke.context import Context
 
-from kubedrill._renamed import moved_names
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
     ANY_CLUSTER_HELP,
@@ -253,9 +251,3 @@ def checkup(
         form=format,
         gate=gate,
     )
-
-
-# A released name that has moved to another module.
-_MOVED = {"course": "kubedrill.cli.tasks.course"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -242,4 +242,3 @@ def _find_copy(copies: list[dict[str, Any]], kind: str, name: str) -> dict[str, 
 # Names of earlier releases.
 ask = run_kubectl
 bring_image = load_metrics_server_image
-spread = copy_to_new_nodes

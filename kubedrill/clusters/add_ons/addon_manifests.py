@@ -191,7 +191,3 @@ def _drop_keys(metadata: dict[str, Any], field_name: str, *names: str) -> None:
         values.pop(name, None)
     if not values:
         metadata.pop(field_name, None)
-
-
-# Name of earlier releases.
-as_found = copy_as_unmanaged

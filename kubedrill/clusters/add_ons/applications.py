@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import yaml
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.clusters.add_ons import deferred_manifests, upstream
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
@@ -50,7 +48,6 @@ _POD_SELECTORS = {
 }
 
 
-@old_parameters(engine="docker")
 def install_essentials(
     cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter
 ) -> None:
@@ -345,15 +342,3 @@ def _send_essentials(
             oci.archive(image, processor.node_architecture(), directory / "image.tar")
             load.archive(directory / "image.tar", lacking)
     return True
-
-
-# Names of earlier releases.
-BALANCER = METALLB_DIRECTORY
-ALWAYS = ESSENTIALS_DIRECTORY
-provide_addresses = install_metallb
-provide = install_essentials
-
-# A released name that has moved to another module.
-_MOVED = {"without_address": "kubedrill.clusters.health.status"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

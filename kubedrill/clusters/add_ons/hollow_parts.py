@@ -215,12 +215,3 @@ phase: Running
 startTime: {{ $now | Quote }}
 """  # noqa: E501
 )
-
-
-# Names of earlier releases.
-name = node_name
-nodes = render_nodes
-unit = render_unit
-stages = render_kwok_config
-rights = render_rbac
-PLAYED = SIMULATED_LABEL

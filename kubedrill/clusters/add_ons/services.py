@@ -27,7 +27,3 @@ def start(node: Node, unit: str) -> None:
     node.run(["systemctl", "daemon-reload"])
     node.run(["systemctl", "enable", unit])
     node.run(["systemctl", "restart", unit])
-
-
-# Name of earlier releases.
-place = install_binary

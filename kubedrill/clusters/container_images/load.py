@@ -12,9 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.clusters.container_images import shared_images
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
@@ -43,7 +41,6 @@ def platform() -> str:
     return f"linux/{processor.node_architecture()}"
 
 
-@old_parameters(engine="docker")
 def load(
     docker: Docker,
     image: str,
@@ -97,7 +94,6 @@ class Archive:
         return names
 
 
-@old_parameters(engine="docker")
 @contextlib.contextmanager
 def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
     """Find an image, and yield it as an archive that is removed at the end of the `with` block.
@@ -322,12 +318,3 @@ def _load_on_each(
             f"{several(len(problems), 'node')} refused the image, {successes} have it",
             evidence=problems,
         )
-
-
-# Name of earlier releases.
-found = open_archive
-
-# A released name that has moved to another module.
-_MOVED = {"PLATFORM": "kubedrill._compat.clusters"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -371,7 +371,3 @@ def _read_texts(node: Node, directory: str) -> dict[str, str]:
 
 # Names of earlier releases.
 bring = push_image
-host = find_registry_node
-hosts = render_hosts_entries
-point_like = copy_settings
-found = registries_on

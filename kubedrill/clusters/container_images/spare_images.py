@@ -11,7 +11,6 @@ import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from kubedrill._renamed import old_parameters
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
 from kubedrill.host import cache, processor
@@ -29,7 +28,6 @@ METRICS_SERVER = "metrics-server"
 AGNHOST = "agnhost"
 
 
-@old_parameters(engine="docker")
 def match_name(image: str, kubernetes: str, docker: Docker) -> str | None:
     """Return the spare image that the argument of `invoke load` refers to, or None.
 
@@ -98,9 +96,3 @@ def load_into_nodes(cluster: Cluster, spare: str, say: Callable[[str], None]) ->
 
 def _has_image(node: Node, image: str) -> bool:
     return node.run(["crictl", "inspecti", "--quiet", image], check=False, show=False).status == 0
-
-
-# Names of earlier releases.
-bring = load_into_nodes
-built = build_archive
-named = match_name

@@ -12,7 +12,6 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import external_etcd, kubeadm_config
 from kubedrill.clusters import publishing
 from kubedrill.errors import KubedrillError
@@ -68,7 +67,6 @@ def find_expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
     }
 
 
-@old_parameters(said="output")
 def parse_expired(output: str, now: float) -> dict[str, str]:
     """Return {path: expiry time} of the expired certificates in the output of EXPIRY_SCRIPT.
 
@@ -196,10 +194,3 @@ def _render_kubeadm_config(cluster: Cluster, node: Node) -> str:
         }
         settings["etcd"] = {"external": external}
     return kubeadm_config.phase_config(to_yaml([settings]), node.name, node.address)
-
-
-# Names of earlier releases.
-LOOK = EXPIRY_SCRIPT
-ended = parse_expired
-expired = find_expired
-told = describe_expired

@@ -185,11 +185,3 @@ def suggest_etcd_log(cluster: str, node: str) -> str:
     """Return the advice for a member of etcd that does not run."""
     log = "/var/log/pods/kube-system_etcd-*/etcd/*.log"
     return f"see why: invoke exec --name {cluster} {node} 'tail {log}'"
-
-
-# Names of earlier releases.
-STARTING = KUBELET_START_SECONDS
-expired = find_expired_certificates
-without_majority = find_lost_quorum
-answers = is_api_ready
-why = find_cause

@@ -6,7 +6,6 @@ import contextlib
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 
-from kubedrill._renamed import OldName
 from kubedrill.bootstrap.kubeadm_config import node_name
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
@@ -135,9 +134,6 @@ class ClusterStatus:
     def api_in_words(self) -> str:
         """The value of `api` for display. JSON output keeps 'answers', which scripts rely on."""
         return "responds" if self.does_api_respond else self.api
-
-    # Name of earlier releases.
-    of_hollow = OldName("hollow_summary")
 
 
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
@@ -376,7 +372,3 @@ def _describe_node_object(role: str, node: NodeSnapshot | None) -> str:
         return "unknown"
     cordoned = ", cordoned" if node.unschedulable else ""
     return f"{'Ready' if node.ready else 'NotReady'}{cordoned} {node.version}"
-
-
-# Name of earlier releases.
-of = cluster_status

@@ -7,9 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.repair.existing import find_joined
 from kubedrill.clusters import cluster as clusters
@@ -34,7 +32,6 @@ from kubedrill.terminal.console import Reporter
 _RELOAD_SECONDS = 10
 
 
-@old_parameters(place="platform", grown="new_spec")
 def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console: Reporter) -> None:
     """Create a load balancer in front of the only control plane, and move the endpoint there."""
     provider = platform.provider
@@ -100,7 +97,6 @@ def _choose_api_address(
     return host, port_of_interrupted_run or port
 
 
-@old_parameters(known="stored")
 def record_without(stored: ClusterRecord) -> ClusterRecord:
     """Return a cluster's record with the API address that it had before it got a load balancer.
 
@@ -140,7 +136,6 @@ def require_no_registry(node: Node, name: str) -> None:
         )
 
 
-@old_parameters(others="staying_nodes")
 def bypass(
     provider: Provider, cluster: Cluster, staying_nodes: Sequence[Node], console: Reporter
 ) -> None:
@@ -224,21 +219,3 @@ def _reload(
     balancer.write([File(loadbalancer.CONFIG_PATH, config)])
     # Open connections stay with the old process until they end.
     balancer.run(["systemctl", "reload-or-restart", "haproxy"], timeout=60)
-
-
-# Names of earlier releases.
-BALANCER_PORT = record.BALANCER_PORT
-FIRST_HOST = record.FIRST_HOST
-FIRST_PORT = record.FIRST_PORT
-HOST = record.HOST
-balance = configure
-leave = bypass
-without = record_without
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "first_ports": "kubedrill._compat.clusters",
-    "without_ports": "kubedrill._compat.clusters",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -11,7 +11,6 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.application.budgets import Budget as Budget
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership import drain_time
@@ -46,7 +45,6 @@ class DrainFailed(KubedrillError):
         self.is_hopeless = is_hopeless
 
 
-@old_parameters(first="control_plane")
 def list_budgets(control_plane: Node) -> list[Budget]:
     return [
         Budget(item)
@@ -54,7 +52,6 @@ def list_budgets(control_plane: Node) -> list[Budget]:
     ]
 
 
-@old_parameters(first="control_plane", again="retry_command")
 def require_new_pods(control_plane: Node, api: Kube, retry_command: str) -> None:
     """Raise if the API server refuses new pods in kube-system, and waiting would not help.
 
@@ -84,7 +81,6 @@ def require_new_pods(control_plane: Node, api: Kube, retry_command: str) -> None
         )
 
 
-@old_parameters(first="control_plane", name="node_name", again="retry_command")
 def require_drainable(
     control_plane: Node, node_name: str, flags: Sequence[str], retry_command: str
 ) -> None:
@@ -102,7 +98,6 @@ def require_drainable(
         )
 
 
-@old_parameters(first="control_plane", name="node_name", again="retry_command")
 def drain(
     control_plane: Node, node_name: str, flags: Sequence[str], *, within: int, retry_command: str
 ) -> None:
@@ -134,7 +129,6 @@ def drain(
         raise failure from error
 
 
-@old_parameters(first="control_plane", name="budget_name")
 def protect_dns(control_plane: Node, budget_name: str) -> None:
     """Keep one pod of CoreDNS running while nodes are drained, with a PodDisruptionBudget.
 
@@ -159,14 +153,12 @@ def protect_dns(control_plane: Node, budget_name: str) -> None:
     control_plane.run(["sh", "-c", create], timeout=60)
 
 
-@old_parameters(first="control_plane", name="budget_name")
 def unprotect_dns(control_plane: Node, budget_name: str) -> None:
     """Remove the budget that `protect_dns` created, if there is one."""
     delete = ["kubectl", "--namespace", "kube-system", "delete", "poddisruptionbudget"]
     control_plane.run([*delete, budget_name, "--ignore-not-found"], timeout=60)
 
 
-@old_parameters(known="all_budgets")
 def select_blocked_pods(
     pods: Iterable[Mapping[str, Any]], all_budgets: Sequence[Budget], *, hopeless: bool
 ) -> dict[str, list[Budget]]:
@@ -327,8 +319,3 @@ def _get_items(control_plane: Node, kind: str, *flags: str) -> list[dict[str, An
     output = control_plane.run(command, timeout=60, show=False).stdout
     items: list[dict[str, Any]] = json.loads(output)["items"]
     return items
-
-
-# Names of earlier releases.
-budgets = list_budgets
-holding = select_blocked_pods

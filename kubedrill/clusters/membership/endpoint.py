@@ -11,7 +11,6 @@ from collections.abc import Sequence
 
 import yaml
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import control_plane_flags
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG, phase_config
 from kubedrill.kube.network import API_PORT, FLANNEL_NAMESPACE, to_yaml
@@ -34,7 +33,6 @@ _FLANNEL_DAEMONSET = "kube-flannel-ds"
 _UPLOAD_CONFIG = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG_PATH]
 
 
-@old_parameters(planes="control_planes", old="old_address", new="new_address")
 def move(
     control_planes: Sequence[Node],
     workers: Sequence[Node],
@@ -160,7 +158,6 @@ def _replace_address_in_clients(
         control_planes[0].run(["kubectl", "--namespace", "kube-system", *restart])
 
 
-@old_parameters(first="first_control_plane")
 def finish_move_back(
     first_control_plane: Node, console: Steps, *, flannel: bool = True, proxy: bool = True
 ) -> None:
@@ -204,9 +201,3 @@ def with_endpoint(configuration: str, address: str) -> str:
     certificate_names = {*(server.get("certSANs") or []), address}
     cluster["apiServer"] = {**server, "certSANs": sorted(certificate_names)}
     return to_yaml([cluster])
-
-
-# Names of earlier releases.
-CONFIG = CONFIG_PATH
-READ = READ_CLUSTER_CONFIG
-wait_until_left = finish_move_back

@@ -10,7 +10,6 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap.repair.existing import find_joined
 from kubedrill.clusters import lifecycle, publishing, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform
@@ -33,7 +32,6 @@ MAX_CONTROL_PLANES = 5
 _COUNT_FIELDS = {"control-plane": "control_planes", "worker": "workers"}
 
 
-@old_parameters(place="platform")
 def add(
     platform: Platform, cluster: Cluster, console: Reporter, *, control_plane: bool = False
 ) -> Cluster:
@@ -306,10 +304,3 @@ def _validate(spec: ClusterSpec) -> ClusterSpec:
     This must happen before the spec is stored: no command works on a cluster with an invalid spec.
     """
     return ClusterSpec.from_json(spec.to_json())
-
-
-# Names of earlier releases.
-BALANCER_PORT = record.BALANCER_PORT
-FIRST_HOST = record.FIRST_HOST
-FIRST_PORT = record.FIRST_PORT
-HOST = record.HOST

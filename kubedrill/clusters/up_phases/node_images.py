@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import node_specs
 from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.clusters import surroundings, unproven_builds
@@ -48,7 +47,6 @@ def ensure_for_new_nodes(
     return images
 
 
-@old_parameters(place="platform")
 def ensure_node_images(
     platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto"
 ) -> NodeImages:

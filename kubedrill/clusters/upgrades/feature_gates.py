@@ -17,7 +17,6 @@ from dataclasses import dataclass
 
 import yaml
 
-from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import external_etcd
 from kubedrill.bootstrap.component_flags import as_list
 from kubedrill.clusters.cluster import Cluster
@@ -94,7 +93,6 @@ class Setting:
         return f"{where}, for {self.program}"
 
 
-@old_parameters(engine="docker", again="retry_command")
 def require_known_gates(
     docker: Docker, built: Built, cluster: Cluster, retry_command: str
 ) -> ClusterSpec:
@@ -130,7 +128,6 @@ def require_known_gates(
     return drop_refused_gates(cluster.spec, refusals)
 
 
-@old_parameters(first="control_plane")
 def read_live_gates(control_plane: Node, nodes: Iterable[Node]) -> list[Setting]:
     """Return the feature gates in a cluster's ConfigMaps and in the kubelet files of its nodes."""
     get = ["kubectl", "--namespace", "kube-system", "get", "configmap", *CONFIG_MAPS]
@@ -181,7 +178,6 @@ def list_recorded_gates(spec: ClusterSpec) -> list[Setting]:
     return settings
 
 
-@old_parameters(engine="docker")
 def find_refusals(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[str, str]:
     """Ask the programs of a Kubernetes version which feature gates they refuse.
 
@@ -211,7 +207,6 @@ def find_refusals(docker: Docker, built: Built, settings: Iterable[Setting]) -> 
     return {question: messages[question] for question in questions if messages[question]}
 
 
-@old_parameters(bad="settings")
 def suggest_removal(settings: Sequence[Setting], cluster: str) -> list[str]:
     """Return advice with commands that remove refused settings from the named cluster."""
     gates = "|".join(sorted({setting.gate for setting in settings}))
@@ -273,13 +268,3 @@ def _read_field(
     return [
         Setting(program, gate, str(is_on).lower(), place, node) for gate, is_on in gates.items()
     ]
-
-
-# Names of earlier releases.
-ASK = TRY_GATES_SCRIPT
-of_config_map = parse_config_map
-without = drop_refused_gates
-ways_out = suggest_removal
-refused = find_refusals
-recorded = list_recorded_gates
-live = read_live_gates

@@ -16,9 +16,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import await_no_kubeadm, run_kubeadm
 from kubedrill.clusters import lifecycle
@@ -108,7 +106,6 @@ def target_version(there: str, to: str) -> str:
     return wanted
 
 
-@old_parameters(place="platform")
 def upgrade(
     platform: Platform,
     cluster: Cluster,
@@ -555,15 +552,3 @@ def planned(output: str) -> list[str]:
 def _is_control_plane_image(image: str) -> bool:
     repository = image.rpartition(":")[0]
     return repository.rpartition("/")[2] in (*CONTROL_PLANE, "etcd")
-
-
-# Name of earlier releases.
-aim = target_version
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "CORDONED": "kubedrill.clusters.upgrades.upgrade_kubelet",
-    "settled": "kubedrill.clusters.upgrades.upgrade_kubelet",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.kube.components.etcd import ETCDCTL
@@ -133,11 +132,7 @@ class EtcdNodes:
     def _read_health(self, node: Node) -> Result:
         return node.run(["sh", "-c", HEALTH_SCRIPT], check=False, show=False, timeout=30)
 
-    # Name of earlier releases.
-    need_healthy = OldName("require_healthy")
 
-
-@old_parameters(said="result")
 def parse_health(result: Result) -> tuple[frozenset[str], int]:
     """Parse the result of HEALTH_SCRIPT.
 
@@ -150,7 +145,6 @@ def parse_health(result: Result) -> tuple[frozenset[str], int]:
     return containers, result.output.count(" is healthy")
 
 
-@old_parameters(said="result")
 def check_healthy(result: Result, members: int) -> CheckResult:
     """Check whether the result of HEALTH_SCRIPT shows `members` healthy members."""
     _, healthy_count = parse_health(result)
@@ -160,7 +154,6 @@ def check_healthy(result: Result, members: int) -> CheckResult:
     )
 
 
-@old_parameters(said="result", before="old_containers", passed="seconds_passed")
 def check_settled(
     result: Result, old_containers: frozenset[str], members: int, seconds_passed: float
 ) -> CheckResult:
@@ -181,11 +174,3 @@ def check_settled(
     if not is_restarted and not is_left_alone:
         return False, "etcd runs as the old kubelet left it"
     return check_healthy(result, members)
-
-
-# Names of earlier releases.
-settled = check_settled
-healthy = check_healthy
-LOOK = HEALTH_SCRIPT
-looked = parse_health
-EtcdComputers = EtcdNodes

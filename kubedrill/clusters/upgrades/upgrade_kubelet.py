@@ -8,9 +8,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
-from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters.membership import drain
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.images.nodes.bundle import Bundle
@@ -34,7 +33,6 @@ API_SECONDS = 180
 _KUBELET_SYNC_SECONDS = 10
 
 
-@old_parameters(first="control_plane", flags="drain_flags", again="retry_command")
 @dataclass(frozen=True)
 class Kubelets:
     """The kubelets of a cluster during its upgrade.
@@ -52,7 +50,6 @@ class Kubelets:
     retry_command: str
     slow: float = 1.0
 
-    @old_parameters(cargo="bundle")
     def upgrade(self, node: Node, bundle: Bundle, *, alone: bool) -> None:
         """Drain a node, install the new kubelet, and uncordon the node.
 
@@ -147,14 +144,7 @@ class Kubelets:
             read, check, within=self._limit(API_SECONDS), every=0.5, what=what, transient=errors
         )
 
-    # Names of earlier releases.
-    again = OldName("retry_command")
-    first = OldName("control_plane")
-    flags = OldName("drain_flags")
-    node = OldName("read_node")
 
-
-@old_parameters(before="old_hashes", passed="seconds_passed")
 def check_static_pods_settled(
     pods: Sequence[PodSnapshot], node: str, old_hashes: Mapping[str, str], seconds_passed: float
 ) -> CheckResult:
@@ -192,15 +182,3 @@ def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> Ch
         return False, "not registered"
     state = "Ready" if node.ready else node.why
     return node.ready and node.version == version, f"{state}, {node.version}"
-
-
-# Names of earlier releases.
-CORDONED = CORDONED_MARKER
-settled = check_static_pods_settled
-DRAIN = DRAIN_SECONDS
-SERVES = API_SECONDS
-
-# A released name that has moved to another module.
-_MOVED = {"install": "kubedrill._compat.clusters"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

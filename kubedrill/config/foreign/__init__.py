@@ -100,8 +100,3 @@ def _detect_tool(file: ConfigFile) -> str:
         return "minikube"
     # `nodes` is a list in kind's files, and a mapping in kubedrill's.
     return "kind" if isinstance(content.get("nodes"), list) else ""
-
-
-# Aliases under the names that earlier releases used.
-expanded = expand_k3d_variables
-translated = translate_file

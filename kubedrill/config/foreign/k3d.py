@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config.foreign import mounts
 from kubedrill.config.foreign.translation import Part, Translation
 from kubedrill.config.node_settings import may_kubelet_set
@@ -41,7 +40,6 @@ _PORT_MAPPING = re.compile(
 )
 
 
-@old_parameters(to="translation")
 def translate(translation: Translation) -> None:
     top = translation.top
     for key in ("kind", "apiVersion", "token", "network"):

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from pathlib import PurePosixPath
 from typing import Any, NamedTuple
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.config.foreign import mounts
 from kubedrill.config.foreign.translation import (
@@ -74,7 +73,6 @@ _KUBELET_FLAGS = {
 _HOST_SPECIFIC_FIELDS = ("cgroupDriver", "containerRuntimeEndpoint", "failCgroupV1", "failSwapOn")
 
 
-@old_parameters(to="translation")
 def translate(translation: Translation) -> None:
     top = translation.top
     top.take("kind")

@@ -6,7 +6,6 @@ Two formats are accepted: a profile (~/.minikube/profiles/NAME/config.json, with
 
 from __future__ import annotations
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config.foreign.mounts import VOLUME_DATA_WARNING
 from kubedrill.config.foreign.translation import Part, Translation
 
@@ -55,7 +54,6 @@ _MINIKUBE_DEFAULTS = {
 }
 
 
-@old_parameters(to="translation")
 def translate(translation: Translation) -> None:
     top = translation.top
     config = top.take_part("KubernetesConfig")

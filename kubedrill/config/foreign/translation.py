@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from kubedrill._renamed import OldName
 from kubedrill.config import node_paths
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, MINIMUM_SIZES
@@ -111,15 +110,6 @@ class Part:
             evidence=[self._file.at_line(path, f"{format_key_path(path)}: {reason}")],
             todo=["nothing was created; correct the file and run the command again"],
         )
-
-    # Aliases under the names that earlier releases used.
-    documents = OldName("take_documents")
-    flags = OldName("take_flags")
-    left = OldName("remaining")
-    pairs = OldName("take_pairs")
-    part = OldName("take_part")
-    parts = OldName("take_parts")
-    text = OldName("take_text")
 
 
 class Translation:
@@ -338,12 +328,6 @@ class Translation:
             return _LocatedMessage(line, self.file.format_remark(origin, message))
         return _LocatedMessage(line, f"{self.file.name}, line {line}: {message}")
 
-    # Aliases under the names that earlier releases used.
-    kubernetes = OldName("put_version")
-    open_control_planes = OldName("untaint_control_planes")
-    published = OldName("warn_if_public")
-    tell = OldName("report_difference")
-
 
 def find_version(written: str) -> str:
     """Return the Kubernetes version in the name of an image; '' if there is none."""
@@ -369,9 +353,3 @@ def format_flag_value(value: object) -> str:
 def find_ipv4_subnet(subnets: str) -> str:
     """Return the first IPv4 subnet of a list with commas; '' if there is none."""
     return next((subnet.strip() for subnet in subnets.split(",") if ":" not in subnet), "")
-
-
-# Aliases under the names that earlier releases used.
-dotted = format_key_path
-ipv4 = find_ipv4_subnet
-joined = format_flag_value

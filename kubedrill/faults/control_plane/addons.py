@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
@@ -130,9 +129,6 @@ class ManageAddOns:
             Command.shell(ANY_CONTROL_PLANE, _CREATE_OR_REPLACE_OBJECTS, stdin=original_objects),
             *_run_on_each_node(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
         )
-
-    # Name of earlier releases.
-    ways = OldName("plans")
 
 
 def _run_on_each_node(nodes: Iterable[str], script: str) -> tuple[Command, ...]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.control_plane.config import at_balancer
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
@@ -68,7 +67,6 @@ _DEFINE_RESTORE_SHORT = f"""restore_short() {{
 }}"""
 
 
-@old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class RenewCertificates(OnNode):
     """Renew all certificates of a control plane with kubeadm, possibly with a short validity.
@@ -114,9 +112,6 @@ class RenewCertificates(OnNode):
             healed=(Command(node, ("test", "!", "-e", archive)), none_expires_soon, api_serves),
         )
         return (plan,)
-
-    # Name of earlier releases.
-    entrance = OldName("load_balancer")
 
 
 def _build_save_script(archive: str) -> str:

@@ -6,7 +6,6 @@ import hashlib
 import json
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     Action,
@@ -132,7 +131,6 @@ class Scale(Described):
         return (plan,)
 
 
-@old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class Reconfigure(OnNode):
     """Rewrite the manifest of a control plane component from another kubeadm configuration.
@@ -218,15 +216,11 @@ class Reconfigure(OnNode):
         keep_edits = KeepEdits(node, manifest, saved_copy, written_copy, mark)
         return [keep_edits, Command.shell(node, restore)]
 
-    # Name of earlier releases.
-    entrance = OldName("load_balancer")
-
 
 def _kubeadm_config_path(mark: str) -> str:
     return f"{REMOVED}/kubeadm.{mark}.yaml"
 
 
-@old_parameters(entrance="load_balancer")
 def at_balancer(
     cluster: ClusterView, load_balancer: str, order: tuple[str, ...]
 ) -> tuple[Command, ...]:

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG
 from kubedrill.faults.control_plane.config import at_balancer
 from kubedrill.faults.control_plane.selfhosting_manifests import (
@@ -103,7 +102,6 @@ fi
 rm -rf {HOME}"""
 
 
-@old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class SelfHosted(OnNodes):
     """Let a drill move the control plane from static pods to DaemonSets.
@@ -166,9 +164,6 @@ class SelfHosted(OnNodes):
         # load balancer was stopped together with the agent's timer.
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.take_in(node))
         return [*drain, *commands, *readmit]
-
-    # Name of earlier releases.
-    entrance = OldName("load_balancer")
 
 
 def _list_save_steps(cluster: ClusterView, nodes: list[str]) -> list[Command]:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 
-from kubedrill._renamed import OldName
 from kubedrill.faults.model import (
     ClusterView,
     Command,
@@ -138,9 +137,6 @@ class PowerOff:
         switch_on = [Power(name, "start") for name in reversed(nodes)]
         return (plan_outage(nodes, switch_off, switch_on),)
 
-    # Name of earlier releases.
-    ways = OldName("plans")
-
 
 @dataclass(frozen=True)
 class StopDocker(OnNodes):
@@ -180,8 +176,3 @@ def list_affected_nodes(fault: OnNode | OnNodes | PowerOff) -> list[str]:
     if isinstance(fault, OnNodes):
         return [join_names(node_ref) for node_ref in fault.nodes]
     return [join_names(node_ref) for node_ref in chain.from_iterable(fault.groups)]
-
-
-# Names of earlier releases.
-EngineOff = StopDocker
-outage = plan_outage

@@ -137,9 +137,3 @@ class KernelPanic(OnNode):
             undo=(Power(node, "kill"), Power(node, "start")),
             healed=(is_running, responds),
         )
-
-
-# Names of earlier releases.
-OWN = OWN_MACHINE
-RIGHT = CLOCK_IS_CORRECT
-SET_RIGHT = CORRECT_THE_CLOCK

@@ -15,7 +15,6 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import OldName
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
 from kubedrill.faults.model import (
@@ -195,9 +194,6 @@ class Journal:
 
     def _list_files(self) -> Sequence[Path]:
         return fault_journals.list_entry_files(self.folder)
-
-    # Name of earlier releases.
-    claim = OldName("read_unless_busy")
 
 
 def _parse_number(path: Path) -> int:

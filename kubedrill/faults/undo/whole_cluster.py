@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kubedrill._renamed import old_parameters
 from kubedrill.clusters import checkpoints, cluster, lifecycle
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.data.node_data import DataInTheWay
@@ -79,7 +78,6 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     checkpoint_store.forget(name, checkpoint)
 
 
-@old_parameters(place="platform")
 def shrink(
     platform: Platform, name: str, control_planes: int, workers: int, console: Reporter
 ) -> None:
@@ -113,7 +111,3 @@ def surplus(spec: ClusterSpec, control_planes: int, workers: int) -> str:
     if spec.control_planes > control_planes:
         return f"control-plane-{spec.control_planes}"
     return ""
-
-
-# Name of earlier releases.
-of = cluster_undo

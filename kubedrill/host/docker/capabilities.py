@@ -136,7 +136,3 @@ def pid_from(file: Path) -> int | None:
         return int(file.read_text())
     except (OSError, ValueError):
         return None
-
-
-# Alias for code that was written against earlier releases.
-engine_missing_capabilities = missing_docker_capabilities

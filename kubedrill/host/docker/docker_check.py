@@ -13,9 +13,8 @@ import socket
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from kubedrill._renamed import moved_names
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket, engine, podman
@@ -251,20 +250,3 @@ def require_usable(
             evidence=[location.why],
             todo=UNREACHABLE_PORTS_HINTS,
         )
-
-
-# Aliases for code that was written against earlier releases.
-CONTEXT = START_CONTEXT_DAEMON_HINTS
-ELSEWHERE = START_DOCKER_HOST_HINT
-HERE = UNREACHABLE_PORTS_HINTS
-Place = DockerLocation
-SETTINGS = UNSUITABLE_DAEMON_HINTS
-START = START_ANY_DAEMON_HINT
-place = locate
-remedies = suggest_how_to_start_docker
-unsuitable = why_unsuitable
-
-# A name that earlier releases exported from this module. It is imported on first access.
-_MOVED = {"elsewhere": "kubedrill._compat.clusters"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill._renamed import OldName
 from kubedrill.host import facts, kernel
 from kubedrill.host.docker import capabilities
 
@@ -116,13 +115,3 @@ class DockerHost:
     def _path_arguments_if_remote(self, **paths: Path) -> dict[str, Path]:
         """Return these keyword arguments for a remote host. For this host, the defaults apply."""
         return {} if self.is_local else paths
-
-    # Aliases for code that was written against earlier releases.
-    is_this_one = OldName("is_local")
-    lacking = OldName("missing_capabilities")
-
-
-# Aliases for code that was written against earlier releases.
-Computer = DockerHost
-FREE = FREE_DISK_FILE
-SPEED = BENCHMARK_FILE

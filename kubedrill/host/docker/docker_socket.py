@@ -318,11 +318,3 @@ def find_listener_pid(path: Path) -> int | None:
         return None
     pid, _uid, _gid = struct.unpack("3i", credentials)
     return int(pid) or None  # 0 is a process outside this PID namespace
-
-
-# Aliases for code that was written against earlier releases.
-ask = ping
-engine_answers = docker_responds
-peer = find_listener_pid
-take_over = hijack_connection
-way = local_socket

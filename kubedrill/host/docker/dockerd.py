@@ -207,9 +207,3 @@ def start_command(systemd: bool) -> str:
     if systemd:
         return "systemctl start docker"
     return "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
-
-
-# Aliases for code that was written against earlier releases.
-ensure_engine = ensure_docker
-own_engine = find_own_docker
-stop_engine = stop_docker

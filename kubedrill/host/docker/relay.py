@@ -264,8 +264,3 @@ def _build_error(*evidence: str) -> DaemonUnavailable:
         evidence=list(evidence),
         todo=["check DOCKER_HOST, or the context of the docker command: docker context ls"],
     )
-
-
-# Aliases for code that was written against earlier releases.
-join = relay_connection
-opened = open_relay

@@ -11,9 +11,8 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-from kubedrill._renamed import moved_names
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
@@ -285,18 +284,3 @@ def _run_go_version(path: str, toolchain: str, *_cache_key: int) -> str:
     timeout = 30 if toolchain == _LOCAL else _FETCH_SECONDS
     env = {"GOTOOLCHAIN": toolchain}
     return shell.run([path, "version"], env=env, cwd=Path("/"), timeout=timeout).stdout.strip()
-
-
-# A name that earlier releases exported from this module. It is imported on first access.
-_MOVED = {"candidates": "kubedrill._compat.clusters"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)
-
-
-# Aliases for code that was written against earlier releases.
-FETCHES_MODULES = MIN_TO_DOWNLOAD_MODULES
-FETCHES_OTHERS = MIN_TO_SWITCH_TOOLCHAIN
-answer = read_version_line
-fetched = fetch_release
-installed = find_installed
-missing = build_missing_error

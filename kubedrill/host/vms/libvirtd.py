@@ -129,7 +129,3 @@ def _ensure_pool(run: Run) -> None:
     if "running" not in run([*virsh, "pool-info", POOL]).stdout:
         run([*virsh, "pool-start", POOL])
         run([*virsh, "pool-autostart", POOL])
-
-
-# Alias for code that was written against earlier releases.
-answers = responds

@@ -188,9 +188,4 @@ def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> 
     )
 
 
-# Aliases for code that was written against earlier releases.
-OF_ITS_MAKER = NO_VAGRANT_PACKAGE_HINTS
-PREREQUISITES = prerequisites.FOR_VMS
 VAGRANT_HOME = prerequisites.VAGRANT_HOME
-lacking = find_missing_packages
-unavailable = why_unavailable

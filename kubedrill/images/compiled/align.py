@@ -94,8 +94,3 @@ def run_go(folder: Path, *arguments: str) -> str:
 
 if __name__ == "__main__":
     main(*sys.argv[1:])
-
-
-# Names of earlier releases.
-go = run_go
-built_of = list_module_versions

@@ -166,12 +166,3 @@ def choose_thread_variables() -> dict[str, str]:
     """
     cores = facts.cores()
     return {"GOMAXPROCS": "1", "GOFLAGS": f"-p={cores}"} if cores <= _FEW_CORES else {}
-
-
-# Names of earlier releases.
-memory_for_speed = choose_memory_variables
-FORM = STALE_PACKAGES_TEMPLATE
-shown = show_progress
-progress = describe_progress
-parts = weigh_packages
-with_changes = patch_dependencies

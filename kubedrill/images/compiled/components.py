@@ -225,7 +225,3 @@ def _build_variables(component: GoComponent, compiler: str) -> dict[str, str]:
     if architecture:
         variables |= {"GOOS": system, "GOARCH": architecture}
     return variables | compiling.choose_memory_variables()
-
-
-# Name of earlier releases.
-Component = GoComponent

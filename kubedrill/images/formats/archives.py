@@ -23,9 +23,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
-from kubedrill._renamed import moved_names
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host.docker import engine
 from kubedrill.images.formats import oci
@@ -420,9 +419,3 @@ def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
             )
     advice = SAVE.replace("docker", engine.program())
     return InvalidSpec(f"{source} is not an image archive", evidence=[why], todo=[advice])
-
-
-# A released name that has moved to another module.
-_MOVED = {"convert": "kubedrill._compat.images"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -53,9 +53,3 @@ def format_curl_config(lines: str) -> str:
         entries.append(REQUEST.format(path=item["path"], data=quoted_body))
     # In curl's configuration, `next` separates requests.
     return "next\n".join(entries)
-
-
-# Names of earlier releases.
-RIGHTS = CREDENTIALS_FILE
-requests = format_curl_config
-of = print_objects

@@ -53,7 +53,3 @@ class Bundle:
         if not target.exists():
             oci.archive(self.images[name], processor.node_architecture(), target)
         return target
-
-
-# Name of earlier releases.
-Cargo = Bundle

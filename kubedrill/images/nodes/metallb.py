@@ -53,7 +53,3 @@ def published_manifest() -> str:
     download = shell.run(command, cwd=directory, env=env)
     module_directory = Path(json.loads(download.stdout)["Dir"])
     return (module_directory / "config/manifests/metallb-native.yaml").read_text()
-
-
-# Name of earlier releases.
-built = build_archive

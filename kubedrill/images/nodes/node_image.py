@@ -10,9 +10,7 @@ import stat
 import tarfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.config import parts, versions
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
@@ -38,7 +36,6 @@ def rootfs_image(suite: rootfs.Suite) -> str:
     return f"kubedrill/rootfs:{suite.distribution}-{suite.codename}-{rootfs.key(suite)}"
 
 
-@old_parameters(engine="docker")
 def ensure_rootfs(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Return the name of the image that holds only the rootfs. Build the image if it is missing."""
     tag = rootfs_image(suite)
@@ -71,7 +68,6 @@ def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
     return f"kubedrill/node:{address}"
 
 
-@old_parameters(engine="docker")
 def assemble(
     docker: Docker,
     tag: str,
@@ -118,12 +114,3 @@ def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         is_executable = entry.mode & stat.S_IXUSR
         entry.mode = 0o755 if entry.isdir() or is_executable else 0o644
     return entry
-
-
-# Name of earlier releases.
-ENTRANCE = PROXY_PROGRAM
-
-# A released name that has moved to another module.
-_MOVED = {"ensure": "kubedrill._compat.images:ensure_node_image"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

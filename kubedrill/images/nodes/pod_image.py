@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
 from kubedrill.host.docker import engine
@@ -50,7 +49,6 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     ]
 
 
-@old_parameters(engine="docker")
 def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], None]) -> str:
     """Return the name of the image. Build the image if it is missing."""
     tag = name(built.node_image, built.store.volume, compiler)
@@ -77,7 +75,3 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
             ],
         )
     return tag
-
-
-# Name of earlier releases.
-ENTRANCE = PROXY_PROGRAM

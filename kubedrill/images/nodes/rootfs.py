@@ -456,10 +456,3 @@ def _does_ubuntu_archive_respond() -> bool:
             return True
     except OSError:
         return False
-
-
-# Names of earlier releases.
-recipe = package_list_file
-MERGED = MERGED_USR_ARGUMENTS
-NO_MANUALS = REMOVE_MANUALS_HOOK
-own_sources = read_host_apt_sources

@@ -16,11 +16,9 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
-from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.config import parts as node_parts
 from kubedrill.config import versions
 from kubedrill.config.parts import NodePart
@@ -135,9 +133,6 @@ class Programs:
         """Return kubeadm, kubelet and kubectl: {name: file on this host}."""
         return {program: self.kubernetes / program for program in NODE_BINARIES}
 
-    # Name of earlier releases.
-    of_nodes = OldName("list_node_binaries")
-
 
 def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the volume whose parts are all compiled. `compiler` is not used."""
@@ -167,7 +162,6 @@ def name_volume(kubernetes: str, listed: Sequence[NodePart]) -> str:
     return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{address}"
 
 
-@old_parameters(engine="docker")
 def find(docker: Docker, volume: str) -> Store | None:
     """Return the finished store in a volume, according to this user's cache.
 
@@ -197,7 +191,6 @@ def _parse_record(docker: Docker, volume: str, text: str) -> Store | None:
     return Store(**fields)
 
 
-@old_parameters(engine="docker")
 def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
     """Return whether any user of this Docker daemon has finished the store and the node image."""
     if not docker.has_image(node_image):
@@ -214,7 +207,6 @@ class Built:
     source: str = sources.MODULES
 
 
-@old_parameters(engine="docker")
 def find_or_fill(
     docker: Docker, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]
 ) -> Store:
@@ -234,7 +226,6 @@ def find_or_fill(
         return adopt(docker, volume, image) or new(image)
 
 
-@old_parameters(engine="docker")
 def fill(
     docker: Docker,
     store: Store,
@@ -327,7 +318,6 @@ def _write_record(docker: Docker, store: Store, build_id: str, node_image: str) 
     paths.write_atomically(_record_file(store.volume), text)
 
 
-@old_parameters(engine="docker")
 def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
     """Return a store that another user of this Docker daemon has finished, or None.
 
@@ -458,7 +448,6 @@ def _image_of_binaries(
     return oci.Image(image_name, files, [binaries[0]], base)
 
 
-@old_parameters(engine="docker")
 def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
     """Return the base layers 'firewall' and 'diagnosis', collected from a rootfs.
 
@@ -483,7 +472,6 @@ def _read_collect_script() -> bytes:
     return (paths.repository() / "images" / "collect.sh").read_bytes()
 
 
-@old_parameters(engine="docker")
 def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
     """Return a base layer: a tar of binaries from an image, with all files that they need to run.
 
@@ -534,13 +522,3 @@ def _pack_inputs(
             if isinstance(image, oci.Image):
                 oci.archive(image, processor.node_architecture(), archive)
             tar.add(archive, f"build/{number:02d}.tar")
-
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "contents": "kubedrill._compat.images",
-    "ensure": "kubedrill._compat.images:ensure_store",
-    "parts": "kubedrill._compat.images:store_parts",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -119,7 +119,3 @@ def convert_for_virtualbox(disk: Path) -> None:
             ["VBoxManage", "convertfromraw", str(disk), str(temporary_disk), "--format", "VDI"]
         )
         temporary_disk.rename(target)
-
-
-# Name of earlier releases.
-for_virtualbox = convert_for_virtualbox

@@ -9,9 +9,7 @@ import json
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
@@ -179,9 +177,3 @@ def _client(*arguments: str, timeout: float) -> str:
     """Run conda_client.py in a process of its own, and return its output."""
     command = python.build_command("kubedrill.images.prebuilt.conda_client", *arguments)
     return shell.run(command, timeout=timeout).stdout
-
-
-# A released name that has moved to another module.
-_MOVED = {"programs": "kubedrill._compat.images:conda_programs"}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -8,9 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.config import parts
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, facts, processor
@@ -113,13 +111,3 @@ def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None])
     target.mkdir()
     for file in PROGRAMS[part]:
         (files / file).rename(target / Path(file).name)
-
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "PACKAGES": "kubedrill._compat.images",
-    "etcd_version": "kubedrill._compat.images",
-    "programs": "kubedrill._compat.images:debian_programs",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

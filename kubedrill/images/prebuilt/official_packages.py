@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 import requests
 
-from kubedrill._renamed import moved_names
 from kubedrill.host import tls
 from kubedrill.images.prebuilt.official_downloads import mirror as mirror
 from kubedrill.images.prebuilt.official_downloads import sites as sites
@@ -58,14 +56,3 @@ def newest_patch(minor: str) -> str | None:
     # A network with a login page answers every request with that page.
     is_version = re.fullmatch(rf"v{re.escape(minor)}\.[0-9]+", version)
     return version if response.ok and is_version else None
-
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "MIRROR": "kubedrill.images.prebuilt.official_downloads",
-    "Packages": "kubedrill._compat.images",
-    "SITES": "kubedrill.config.versions:OFFICIAL",
-    "unpack": "kubedrill.images.prebuilt.official_downloads",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

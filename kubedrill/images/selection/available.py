@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.images import build
 from kubedrill.images.compiled import kubernetes_modules
@@ -29,7 +28,6 @@ class VersionRow(NamedTuple):
     duration: str
 
 
-@old_parameters(engine="docker")
 def rows(docker: Docker) -> list[VersionRow]:
     """Return the rows of a table, the newest minor version first."""
     versions_by_source = {
@@ -97,7 +95,3 @@ def _describe_duration(docker: Docker, source: str, exact_versions: Iterable[str
     if source == build.MODULES:
         return f"about {build.compiling_minutes()} min: it is compiled"
     return "a few minutes"
-
-
-# Aliases under which earlier releases exported these names.
-Row = VersionRow

@@ -142,11 +142,3 @@ def newest(wanted: str, releases: Collection[str]) -> str | None:
 
 def _highest(releases: Iterable[str]) -> str | None:
     return max(releases, key=number, default=None)
-
-
-# Names of earlier releases.
-of_modules = find_compilable_version
-of_conda_forge = find_conda_forge_version
-of_packages = find_official_version
-has_next = is_next_minor_available
-ready_made = list_conda_forge_versions

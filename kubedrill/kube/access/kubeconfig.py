@@ -380,15 +380,3 @@ def pem_of(kubeconfig: str) -> str:
         base64.b64decode(user[key]).decode()
         for key in ("client-certificate-data", "client-key-data")
     )
-
-
-# Aliases under the names that earlier releases used.
-authority = read_ca_certificate
-context_before = find_previous_context
-entries = list_clusters
-entry = find_entry
-script = build_new_user_command
-server = read_server_url
-standalone = create_standalone
-use = set_current_context
-without = remove_entries

@@ -276,9 +276,3 @@ def _naming_file_in_errors(path: Path) -> Iterator[None]:
         raise BrokenKubeconfig(
             f"{path}: {error.what}", evidence=error.evidence, todo=error.todo
         ) from error
-
-
-# Aliases under the names that earlier releases used.
-default = find_default_path
-export = build_export_command
-listed = list_paths

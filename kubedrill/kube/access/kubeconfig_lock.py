@@ -119,7 +119,3 @@ def _busy_error(path: Path, lock: filelock.SoftFileLock) -> Busy:
         evidence=[f"{lock.lock_file} exists, {age}", owner],
         todo=[f"if no process (kubectl, kubedrill) uses that file now, remove the lock: {remove}"],
     )
-
-
-# Alias under the name that earlier releases used.
-held = hold_lock

@@ -38,7 +38,3 @@ def role_with_binding(
             "subjects": [subject],
         },
     ]
-
-
-# Alias under the name that earlier releases used.
-identity = service_account_with_role

@@ -11,9 +11,7 @@ import shlex
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
 from kubedrill.errors import NotFound
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
@@ -300,16 +298,3 @@ def add(addresses: Mapping[str, str]) -> str:
         for name, address in addresses.items()
     ]
     return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(commands)
-
-
-# Alias under the name that earlier releases used.
-of = etcd_nodes
-
-# Public names of earlier releases, each with its current module. Old imports keep working.
-_MOVED = {
-    "BEGINS": "kubedrill._compat.clusters",
-    "Standing": "kubedrill._compat.clusters",
-    "standing": "kubedrill._compat.clusters",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

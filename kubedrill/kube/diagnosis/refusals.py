@@ -113,7 +113,3 @@ def _build_webhook_command(api: Kube | None, webhook: str) -> str:
                 name = configuration["metadata"]["name"]
                 return f"kubectl describe {kind.removesuffix('s')} {name}"
     return f"kubectl get {','.join(_WEBHOOK_CONFIGURATION_KINDS)}"
-
-
-# Alias under the name that earlier releases used.
-todo = suggest_fixes

@@ -13,7 +13,6 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_check, docker_host, engine
 from kubedrill.host.docker.docker_host import DockerHost
@@ -58,13 +57,11 @@ df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE_DIS
 
 
 @functools.cache
-@old_parameters(engine="docker")
 def locate(docker: Docker) -> docker_check.DockerLocation:
     """Return whether Docker is remote, and at which address its published ports are reached."""
     return docker_check.locate(docker.info(), bridges.gateways(docker.bridges()))
 
 
-@old_parameters(engine="docker")
 def is_remote(docker: Docker) -> bool:
     """Return whether Docker is on another host, in a VM, or outside this process's network.
 
@@ -74,14 +71,12 @@ def is_remote(docker: Docker) -> bool:
     return bool(why_remote)
 
 
-@old_parameters(engine="docker")
 def has_image(docker: Docker) -> bool:
     """Return whether Docker has an image with which its host can be inspected."""
     return _find_image(docker) is not None
 
 
 @functools.cache
-@old_parameters(engine="docker")
 def inspect_host(docker: Docker) -> DockerHost:
     """Return an object that reads the properties of Docker's host.
 
@@ -136,7 +131,6 @@ def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
     return archive
 
 
-@old_parameters(engine="docker")
 def node_privileges(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
@@ -160,10 +154,3 @@ def _find_image(docker: Docker) -> str | None:
             if tag.startswith(prefix):
                 return tag
     return None
-
-
-# Aliases for code that was written against earlier releases.
-is_away = is_remote
-of = inspect_host
-place = locate
-rights = node_privileges

@@ -385,8 +385,3 @@ def _raise_for_status(response: requests.Response) -> None:
 
 def _has_volume_mounted(container: Mapping[str, Any], volume: str) -> bool:
     return any(mount.get("Name") == volume for mount in container["Mounts"])
-
-
-# Aliases for code that was written against earlier releases.
-BUILDER = TEMPORARY_LABEL
-Engine = Docker

@@ -114,10 +114,3 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
         # Allow reading, writing and creating (mknod) all devices.
         "device_cgroup_rules": ["a *:* rwm"],
     }
-
-
-# Aliases for code that was written against earlier releases.
-OF_HOST = HOST_NETWORK
-isolation = node_privileges
-network = choose_network
-overrides = override_daemon_defaults

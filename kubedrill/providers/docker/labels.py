@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import NotFound
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker.docker_client import Docker
@@ -41,7 +40,6 @@ HELPER_OF = "kubedrill.helps"
 ENTRANCE = "kubedrill.entrance"
 
 
-@old_parameters(engine="docker")
 def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     """Return a cluster's network with its metadata, or None if the network is missing."""
     networks = docker.networks(f"{CLUSTER}={cluster}")
@@ -63,7 +61,6 @@ def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     return NetworkSpec(ipv4_subnet, metadata)
 
 
-@old_parameters(engine="docker")
 def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
     """Replace all metadata of a cluster."""
     current = read(docker, cluster)
@@ -148,7 +145,3 @@ def disks(docker: Docker, cluster: str) -> list[str]:
         for volume in volumes
         if labels_of_other_volumes.isdisjoint(volume["Labels"] or {})
     ]
-
-
-# Alias for code that was written against earlier releases.
-HELPS = HELPER_OF

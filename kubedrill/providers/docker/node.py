@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.host.docker import docker_socket, engine
@@ -43,7 +42,6 @@ _UNPLUG_NETWORK_SCRIPT = (
 
 
 class DockerNode(NamedNode):
-    @old_parameters(engine="docker")
     def __init__(
         self,
         docker: Docker,

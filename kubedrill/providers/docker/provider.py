@@ -8,7 +8,6 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
@@ -67,7 +66,6 @@ _REMOVE_SECONDS = 60
 class DockerProvider:
     """Provider of containers. `missing` names the capabilities that the Docker daemon lacks."""
 
-    @old_parameters(engine="docker")
     def __init__(
         self, docker: Docker, missing: frozenset[str], observer: Observer = lambda *_: None
     ) -> None:
@@ -459,7 +457,6 @@ def _list_binds(spec: NodeSpec, docker_host: DockerHost) -> list[str]:
     return binds
 
 
-@old_parameters(engine="docker")
 def stores_of(docker: Docker, node: str) -> dict[str, str]:
     """Return the volumes with image stores that a node mounts, by Kubernetes version."""
     node_mounts = docker.inspect_container(node)["Mounts"]

@@ -12,7 +12,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import DaemonUnavailable, KubedrillError
 from kubedrill.providers.docker import daemon_host
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
@@ -24,7 +23,6 @@ _EMPTY_IMAGE = "kubedrill/trial:empty"
 _MISSING_ENTRYPOINT = "/kubedrill-trial"
 
 
-@old_parameters(engine="docker")
 def why_privileges_refused(docker: Docker, missing: frozenset[str]) -> str:
     """Return why Docker refuses containers with the privileges of a node; '' if it starts them.
 
@@ -73,7 +71,3 @@ def _import_empty_image(docker: Docker) -> None:
         with tarfile.open(archive, "w") as tar:
             tar.addfile(tarfile.TarInfo("empty"))
         docker.import_image(archive, _EMPTY_IMAGE)
-
-
-# Alias for code that was written against earlier releases.
-refusal = why_privileges_refused

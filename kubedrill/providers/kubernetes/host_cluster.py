@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers import way
@@ -103,9 +102,6 @@ class HostCluster:
         responding = filter_reachable(addresses)
         host = responding[0] if responding else addresses[0]
         return f"http://lab:{secrets.token_hex(16)}@{host}:{random.choice(_NODE_PORTS)}"
-
-    # Alias for code that was written against earlier releases.
-    entrance = OldName("choose_proxy_url")
 
 
 def list_ready_addresses(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -233,10 +229,3 @@ def require_reachable_proxy(proxy: str) -> None:
         todo=["open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"],
     )
     way.require_open(proxy, unreachable)
-
-
-# Aliases for code that was written against earlier releases.
-Lab = ClusterLocation
-addresses_of = list_ready_addresses
-reachable = filter_reachable
-require_way = require_reachable_proxy

@@ -319,11 +319,3 @@ def _build_config_map(name: str, data: Mapping[str, str]) -> Object:
 
 def _host_address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
-
-
-# Aliases for code that was written against earlier releases.
-furniture = namespace_objects
-home = build_namespace
-lacks = classify_obstacle
-network_map = build_network_config_map
-network_of = parse_network_config_map

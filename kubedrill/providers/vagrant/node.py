@@ -13,7 +13,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound, TimedOut
 from kubedrill.providers.base import File, NamedNode, Observer, State
 from kubedrill.providers.files import read_pieces, tar_of
@@ -302,10 +301,3 @@ class VagrantNode(NamedNode):
                 evidence=error.evidence,
                 todo=["see: invoke logs"],
             ) from error
-
-    # Alias for code that was written against earlier releases.
-    become = OldName("apply_identity")
-
-
-# Alias for code that was written against earlier releases.
-RTC = SET_CLOCK_FROM_RTC

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import prerequisites
 from kubedrill.providers.files import read_pieces
@@ -132,10 +131,3 @@ class Offline:
         )
         extract = ["qemu-img", "convert", "--image-opts", "-O", "raw", partition, str(target)]
         self._run(extract, timeout=600)
-
-    # Alias for code that was written against earlier releases.
-    forget = OldName("remove_cache")
-
-
-# Alias for code that was written against earlier releases.
-OFFSET = PARTITION_OFFSET

@@ -13,7 +13,6 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any, Literal
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Role
 
@@ -96,9 +95,6 @@ class VmCluster:
 
     def without(self, name: str) -> VmCluster:
         return replace(self, vms=tuple(vm for vm in self.vms if vm.name != name))
-
-    # Alias for code that was written against earlier releases.
-    having = OldName("with_vm")
 
 
 def to_json(cluster: VmCluster, folder: Path) -> str:

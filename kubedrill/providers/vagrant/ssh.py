@@ -17,7 +17,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -184,9 +183,6 @@ class Ssh:
                 raise Unreachable(
                     f"{self.address} does not respond", evidence=result.stderr.splitlines()[-5:]
                 )
-
-    # Alias for code that was written against earlier releases.
-    forget = OldName("disconnect")
 
 
 def _remote_command(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:

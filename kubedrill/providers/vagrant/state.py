@@ -8,7 +8,6 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.vagrant.spec import FILE, Vm, VmCluster, from_json, to_json
 from kubedrill.system.locks import file_lock
@@ -56,9 +55,6 @@ class StoredCluster:
         """Remove the VM with this name."""
         self.cluster = self.cluster.without(name)
 
-    # Alias for code that was written against earlier releases.
-    remember = OldName("replace_metadata")
-
 
 @contextlib.contextmanager
 def changing(folder: Path) -> Iterator[StoredCluster]:
@@ -68,7 +64,3 @@ def changing(folder: Path) -> Iterator[StoredCluster]:
         stored = StoredCluster(load(folder))
         yield stored
         save(folder, stored.cluster)
-
-
-# Alias for code that was written against earlier releases.
-Kept = StoredCluster

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill._renamed import old_parameters
 from kubedrill.config.spec import DOMAIN
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.system.shell import Result
@@ -32,7 +31,6 @@ class DnsAnswers:
     answers: Mapping[str, str]
 
 
-@old_parameters(asking="service_pods", dns="coredns_pods")
 def ask(
     kubectl: Callable[..., Result],
     namespace: str,
@@ -71,7 +69,6 @@ def choose_record_type(address: str) -> str:
     return "AAAA" if ":" in address else "A"
 
 
-@old_parameters(told="lookup")
 def check_answers(lookup: DnsAnswers) -> CheckResult:
     """Return whether all CoreDNS pods gave the current address, and a description.
 
@@ -93,8 +90,3 @@ def check_answers(lookup: DnsAnswers) -> CheckResult:
 
 def _list_ready(pods: Sequence[PodSnapshot]) -> list[PodSnapshot]:
     return [pod for pod in pods if pod.ready and not pod.deleting]
-
-
-# Names of earlier releases.
-Told = DnsAnswers
-right = check_answers

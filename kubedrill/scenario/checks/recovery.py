@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Sequence
 
-from kubedrill._renamed import old_parameters
 from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
@@ -93,7 +92,6 @@ def silent(lab: Lab) -> Callable[[float], CheckResult]:
     return lambda seconds: (seconds > limit, f"for {seconds:.1f} s")
 
 
-@old_parameters(lanes="probes")
 def await_answer(
     lab: Lab,
     what: str,

@@ -304,8 +304,3 @@ class RemoteCaretaker(Caretaker):
 
 
 PARTS = Parts(RemoteLab, RemoteMonitor, RemoteCaretaker)
-
-
-# Names of earlier releases.
-NodeCaretaker = RemoteCaretaker
-NodeLab = RemoteLab

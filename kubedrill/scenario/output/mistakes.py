@@ -10,8 +10,6 @@ import itertools
 import traceback
 from pathlib import Path
 
-from kubedrill._renamed import old_parameters
-
 
 def locate(error: BaseException) -> str:
     """Return the file and line of the drill's call into kubedrill that raised an error."""
@@ -29,7 +27,6 @@ def locate(error: BaseException) -> str:
     return f"{call.filename}, line {call.lineno}"
 
 
-@old_parameters(place="users_path")
 def traced(error: BaseException, users_path: Path) -> list[str]:
     """Return the lines of a traceback from the first frame in the user's own code on.
 

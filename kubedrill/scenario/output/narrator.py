@@ -8,7 +8,6 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Literal
 
-from kubedrill._renamed import old_parameters
 from kubedrill.results import stored_words
 from kubedrill.results.run import PHASES, Phase, Requirement, Step
 from kubedrill.system import live_line, wait_words
@@ -136,7 +135,6 @@ class Narrator:
         self._tell(describe_verbosely(requirement))
         self._on_change()
 
-    @old_parameters(what="state")
     def waiting(self, state: str, seen: str, *, is_news: bool = False) -> None:
         """Show the awaited `state`, and the state `seen` at present. The report omits this line.
 

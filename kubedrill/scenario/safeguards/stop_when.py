@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from types import FrameType
 
-from kubedrill._renamed import OldName, old_parameters
 from kubedrill.config.value_types import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
@@ -43,7 +42,6 @@ _PERCENT_LIMIT = re.compile(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%")
 _RESEMBLES_SUCH_A_LIMIT = re.compile(r"(?i)%|^\s*p[0-9]|recover")
 
 
-@old_parameters(lane="probe_name")
 @dataclass(frozen=True)
 class Limit:
     """A limit on one probe.
@@ -158,11 +156,6 @@ class Limit:
     def _build_error(self) -> Unmet:
         return Unmet(f"stopped: no response on {self.probe_name} for more than {self.seconds:g} s")
 
-    # Names of earlier releases.
-    kept = OldName("enforce")
-    of = OldName("parse_outage")
-    lane = OldName("probe_name")
-
 
 def _find_probe(name: str, services: Sequence[UserService]) -> str:
     """Return the probe that the user means by a name: a service's, or a built-in one."""
@@ -188,7 +181,3 @@ def _find_probe(name: str, services: Sequence[UserService]) -> str:
             ],
         )
     return service_probes[0] if service_probes else PROBES[name]
-
-
-# Name of earlier releases.
-LANES = PROBES

@@ -62,8 +62,3 @@ def _fetch_proc_stat(proxy: str) -> str:
             return response.read().decode() if response.status == http.client.OK else ""
     except (OSError, http.client.HTTPException):
         return ""
-
-
-# Names of earlier releases.
-log_of = create_cpu_log
-machine_of = describe_machine

@@ -6,9 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._renamed import MovedMember, OldName, moved_names
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
@@ -649,15 +647,6 @@ class Monitor:
         """Return ': ' and the reason why no pod has sampled; '' if the reason is unknown."""
         return ""
 
-    # Names of earlier releases.
-    heard = OldName("read_pod_samples")
-    inside_names = OldName("list_pod_probe_names")
-    lane = OldName("find_probe")
-    lanes = OldName("list_probes")
-    own = OldName("own_services")
-    unasked = OldName("explain_missing_requests")
-    late = MovedMember("kubedrill._compat.old_forms:late")
-
 
 def _list_down(samples_by_probe: Mapping[str, Sequence[Sample]]) -> list[str]:
     down = []
@@ -667,16 +656,3 @@ def _list_down(samples_by_probe: Mapping[str, Sequence[Sample]]) -> list[str]:
         if any(successes) and not any(successes[-5:]) and name != api_from_pod.PLAIN_WATCH_PROBE:
             down.append(name)
     return down
-
-
-# Released names that have moved to other modules.
-_MOVED = {
-    "READ_ALL": "kubedrill.scenario.sampling.write_audit",
-    "READ_BACK": "kubedrill.scenario.sampling.write_audit",
-    "INSIDE": "kubedrill._compat.drills",
-    "MAX_OVERHEAD": "kubedrill._compat.drills",
-    "MAX_STALL": "kubedrill._compat.drills",
-    "MINIMUM_SAMPLES": "kubedrill._compat.drills",
-}
-if not TYPE_CHECKING:
-    __getattr__ = moved_names(__name__, _MOVED)

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from kubedrill._renamed import old_parameters
 from kubedrill.host.clock import RunClock
 from kubedrill.probes import in_pod
 from kubedrill.providers import node_clock
@@ -23,7 +22,6 @@ ToRunTime = Callable[[float], float]
 _MAX_LOG_DELAY = 1.0
 
 
-@old_parameters(shared="shared_clock")
 def make_clock_fitter(
     node: Node, shared_clock: RunClock | None, now: Callable[[], float], started: float
 ) -> Callable[[Sequence[str]], ToRunTime]:
@@ -63,8 +61,3 @@ def _fit_node_clock(run_start: float, lines: Sequence[str]) -> ToRunTime:
         if abs(clock_step) > _MAX_LOG_DELAY:
             run_start -= clock_step
     return lambda probe_time: probe_time - run_start
-
-
-# Names of earlier releases.
-Place = ToRunTime
-placing = make_clock_fitter

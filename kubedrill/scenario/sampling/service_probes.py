@@ -170,7 +170,3 @@ def _describe_probe(service: UserService, interval: float) -> ProbeInfo:
     if service.mode == SLOW_MODE:
         interval = max(interval, 1)
     return ProbeInfo(service.probe_name, service.title, interval, "service", "new")
-
-
-# Name of earlier releases.
-pod_lanes = pod_probes

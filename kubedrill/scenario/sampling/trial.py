@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import TimedOut
 from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Probe
@@ -29,7 +28,6 @@ FIRST_RESPONSE_TIMEOUT = 60
 _TIMED_REQUESTS = 3
 
 
-@old_parameters(lanes="probes")
 def calculate_interval(cost: float, probes: int, free: float) -> float:
     """Return the seconds between two requests of a probe.
 
@@ -61,7 +59,6 @@ class IdleCpu:
     settled: bool
 
 
-@old_parameters(diary="cpu_log")
 def await_settled_cpu(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> IdleCpu:
     """Wait until the host's CPU load is low or has stopped falling. Return the idle cores."""
     began_at = now()
@@ -155,14 +152,3 @@ class Trial:
             else:
                 failures.append(f"{name}: {detail}")
         return failures
-
-
-# Names of earlier releases.
-come_to_rest = await_settled_cpu
-interval = calculate_interval
-Free = IdleCpu
-SHORTEST = SHORTEST_INTERVAL
-LONGEST = LONGEST_INTERVAL
-SHARE = CPU_SHARE
-REST = SETTLE_TIMEOUT
-ANSWERED = FIRST_RESPONSE_TIMEOUT

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
-from kubedrill._renamed import OldName
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import UserService
@@ -83,9 +82,6 @@ class Watching:
     def loads(cls, text: str) -> Watching:
         """Parse the JSON that `dumps` has written. An empty text gives an empty object."""
         return _ADAPTER.validate_json(text) if text else cls()
-
-    # Name of earlier releases.
-    judged = OldName("parse_limits")
 
 
 def _make_probe_names_unique(services: Sequence[UserService]) -> tuple[UserService, ...]:

@@ -23,7 +23,6 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, TextIO
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import DaemonUnavailable, KubedrillError, TimedOut
 from kubedrill.host.docker import docker_check, docker_socket, engine
 from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, frames
@@ -167,7 +166,6 @@ class Relay:
             self._stream.shutdown(socket.SHUT_WR)
 
 
-@old_parameters(engine="docker")
 def run(
     docker: Path,
     container: str,

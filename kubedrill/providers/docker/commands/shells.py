@@ -16,7 +16,6 @@ import socket
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from kubedrill._renamed import OldName
 from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, decode_result, frames
 from kubedrill.system.shell import Result
 
@@ -135,9 +134,6 @@ class Shell:
             except OSError:
                 return b""
 
-    # Alias for code that was written against earlier releases.
-    idle = OldName("is_idle")
-
 
 class Shells:
     """Thread-safe pool of open shells, by container name.
@@ -242,11 +238,6 @@ class Shells:
                 shell.close()
         stream = self._open_shell(name, environment)
         return Shell(stream) if stream is not None else None
-
-    # Aliases for code that was written against earlier releases.
-    kept = OldName("keeping_open")
-    has_booted = OldName("mark_booted")
-    forget = OldName("close_shells_of")
 
 
 def _build_script(argv: Sequence[str], stdin: bytes | None, stdin_file: str, mark: str) -> bytes:

@@ -79,8 +79,3 @@ def build_unavailable_error(error: Exception) -> DaemonUnavailable:
         evidence=evidence,
         todo=docker_check.suggest_how_to_start_docker(),
     )
-
-
-# Aliases for code that was written against earlier releases.
-translated = translating_errors
-unavailable = build_unavailable_error

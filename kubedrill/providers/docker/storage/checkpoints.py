@@ -18,7 +18,6 @@ from collections.abc import Collection, Mapping, Sequence
 from ipaddress import IPv4Network
 from typing import Any
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.docker import daemon_host, guests
@@ -52,7 +51,6 @@ _Containers = Mapping[str, Mapping[str, Any]]
 class DockerCheckpoints:
     """The `CheckpointStore` for all clusters of a Docker daemon."""
 
-    @old_parameters(engine="docker")
     def __init__(self, docker: Docker, missing: frozenset[str]) -> None:
         self._docker = docker
         self._missing_capabilities = missing

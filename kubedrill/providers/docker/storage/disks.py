@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
@@ -25,7 +24,6 @@ Copy = Callable[[str, str, Mapping[str, str]], int]
 class DockerDisks:
     """Disks that lost nodes left, of all clusters of a Docker daemon."""
 
-    @old_parameters(engine="docker")
     def __init__(self, docker: Docker, copy: Copy) -> None:
         self._docker = docker
         self._copy = copy
