@@ -32,7 +32,6 @@ from kubedrill.api import (
     recovery,
     require_no_clash,
     scenario,
-    static_manifest,
     workload,
 )
 
@@ -275,15 +274,6 @@ def _format_start_command(node: Node) -> str:
         "the manifest has the current members in --initial-cluster, "
         "and --initial-cluster-state=existing)"
     )
-
-
-def members_in(manifest: str) -> set[str]:
-    """Return the members in the flag --initial-cluster of an etcd manifest.
-
-    A member that had not started when the manifest was written is listed by its ID.
-    """
-    initial_cluster = static_manifest.Manifest("etcd", manifest).flag("initial-cluster")
-    return {part.partition("=")[0] for part in initial_cluster.split(",") if part}
 
 
 def _read_current_revision(node: Node) -> int:

@@ -6,7 +6,7 @@ The change is modeled as a fault, because drills install the manager temporarily
 from __future__ import annotations
 
 from kubedrill.clusters.add_ons import addon_manifests as manifests
-from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
+from kubedrill.clusters.add_ons.addon_manager import Say, render_files, run_kubectl, survey
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, KubedrillError
@@ -61,7 +61,7 @@ def install(cluster: Cluster, say: Say) -> None:
 def _await_metrics(cluster: Cluster) -> None:
     """Wait until metrics-server serves metrics, so that `kubectl top nodes` succeeds."""
     until(
-        lambda: ask(cluster, "top", "nodes", check=False),
+        lambda: run_kubectl(cluster, "top", "nodes", check=False),
         lambda result: (result.status == 0, result.output.strip()[-200:]),
         within=180,
         what="kubectl top nodes",

@@ -157,13 +157,6 @@ class Workload:
         return self.namespace == "kube-system" and labels.get("k8s-app") == "kube-dns"
 
     @property
-    def has_disk(self) -> bool:
-        """Whether this is a Deployment with a PersistentVolumeClaim, which all its pods share."""
-        volumes = self.template.get("volumes") or ()
-        has_claim = any("persistentVolumeClaim" in volume for volume in volumes)
-        return self.kind == "Deployment" and has_claim
-
-    @property
     def is_rolling_out(self) -> bool:
         """Whether a rollout is under way, or the controller has not yet seen the last change."""
         status = self.item.get("status", {})

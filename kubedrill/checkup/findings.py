@@ -50,7 +50,6 @@ class Finding:
         what: the problem.
         hurts: its impact on clients.
         patch: the fix: a part of an existing object, or a new object. Empty if no change is safe.
-        proof: always ''. It is kept for programs written against earlier releases.
         more: the changes to other objects that belong to the same patch.
         no_patch: why there is no patch, and what to do instead.
         by_hand: changes that are too risky for the patch. The user may apply them after reading
@@ -72,7 +71,6 @@ class Finding:
     what: str
     hurts: str
     patch: Mapping[str, Any]
-    proof: str = ""
     more: tuple[Object, ...] = ()
     no_patch: str = ""
     by_hand: tuple[Object, ...] = ()

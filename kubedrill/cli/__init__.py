@@ -5,6 +5,5 @@ the commands. Every command loads `tasks/` and the modules here, except for the 
 so they import slow modules only inside functions.
 
 Invoke calls a command a "task", and allows several on one line: `invoke up test`. Its own flags,
-such as `--dry` and `--help`, are the "core" flags. "Our" tasks are those that kubedrill declares; a
-user's tasks.py may add others.
+such as `--dry` and `--help`, are the "core" flags.
 """

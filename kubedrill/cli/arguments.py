@@ -7,20 +7,22 @@ import re
 import shlex
 from collections import deque
 from collections.abc import Sequence
-from typing import Any, TypeGuard
+from typing import Any
 
 from invoke.collection import Collection
 from invoke.exceptions import ParseError
 from invoke.parser.argument import Argument
 from invoke.parser.context import ParserContext, to_flag
-from invoke.tasks import Task
 
-from kubedrill.cli import habits, short_flags
+from kubedrill.cli import habits
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.invoke_flags import build_refusal
 from kubedrill.cli.task import CommandTask, DrillNames, MayName, MayNameCluster, TakesCommand
 
 _HELP_FLAGS = ("-h", "--help")
+# After a command, users take these switches of Invoke for the command's own. `prune -d` would
+# delete, and `up -w 3` would create the cluster `3`.
+_MISLEADING_CORE_FLAGS = ("-d", "-e", "-l", "-p", "-w")
 # kubectl's ways to ask for JSON, such as `-o json`, `-ojson` and `--output=json`.
 _JSON_OUTPUT = re.compile(r"(-o ?=?|--output[ =])json")
 
@@ -43,12 +45,7 @@ def convert_positionals_to_flags(
     while unread:
         name = unread.popleft()
         if not name or name not in tasks:
-            follows_our_task = previous_name and isinstance(tasks[previous_name], CommandTask)
-            if has_only_our_tasks(tasks) or follows_our_task:
-                raise habits.build_unknown_command_error(
-                    name, list(tasks.task_names), previous_name
-                )
-            return [*rewritten, name, *unread]  # Invoke will report the unknown task
+            raise habits.build_unknown_command_error(name, list(tasks.task_names), previous_name)
         previous_name = name
 
         task = tasks[name]
@@ -56,7 +53,7 @@ def convert_positionals_to_flags(
         task_tokens, core_tokens = _TaskReader(task, context, unread, tasks, core).read()
         if "--help" in core_tokens:
             return _build_help_request(name, context)
-        if is_our_task(task) and task.optional and not context.positional_args:
+        if task.optional and not context.positional_args:
             # Put the core flags first. After `test --host`, Invoke would take `--dry` for the
             # optional value of `--host`.
             rewritten += [name, *core_tokens, *task_tokens]
@@ -67,24 +64,9 @@ def convert_positionals_to_flags(
     return rewritten
 
 
-def has_only_our_tasks(tasks: Collection) -> bool:
-    """Return whether all tasks are kubedrill's, and none is from a user's own tasks.py."""
-    if tasks.collections:
-        return False
-    return all(isinstance(task, CommandTask) for task in tasks.tasks.values())
-
-
-def is_our_task(task: Task[Any]) -> TypeGuard[CommandTask]:
-    """Return whether kubedrill declared a task. A user's task may use the same classes."""
-    return isinstance(task, CommandTask) and not task.declaration.is_user_defined
-
-
-def _build_parser_context(task: Task[Any]) -> ParserContext:
+def _build_parser_context(task: CommandTask) -> ParserContext:
     """Return Invoke's description of the flags and positional arguments of a task."""
-    help_by_flag = dict(task.help)
-    context = ParserContext(args=task.get_arguments(ignore_unknown_help=True))
-    task.help = help_by_flag  # get_arguments has emptied task.help
-    return context
+    return ParserContext(args=task.get_arguments(ignore_unknown_help=True))
 
 
 def _build_help_request(name: str, context: ParserContext) -> list[str]:
@@ -103,7 +85,7 @@ class _TaskReader:
 
     def __init__(
         self,
-        task: Task[Any],
+        task: CommandTask,
         context: ParserContext,
         unread: deque[str],
         tasks: Collection,
@@ -136,7 +118,7 @@ class _TaskReader:
             return self._task_tokens, self._core_tokens
 
         task = self._task
-        if self._node and is_our_task(task):
+        if self._node:
             habits.require_node_not_cluster(task.typed_name, self._node, self._node_flag)
         missing_arguments = [
             argument
@@ -145,8 +127,6 @@ class _TaskReader:
         ]
         if not missing_arguments:
             return self._task_tokens, self._core_tokens
-        if not isinstance(task, CommandTask):
-            return self._task_tokens, []  # Invoke reports the missing argument
         raise _build_missing_arguments_error(task, missing_arguments)
 
     def _read_until_next_task(self) -> None:
@@ -196,10 +176,10 @@ class _TaskReader:
         return bool(self._given_as_flags)
 
     def _read_remainder(self) -> None:
-        """Pass on `--` and the rest of the line. Raise for kubedrill's tasks, which take none."""
+        """Pass on `--`. Raise if words follow it, since the task takes none."""
         has_remainder = len(self._unread) > 1
         wants_help = "--help" in self._core_tokens
-        if isinstance(self._task, CommandTask) and has_remainder and not wants_help:
+        if has_remainder and not wants_help:
             raise build_refusal(f"nothing may follow '--' here, but '{self._unread[1]}' does")
         self._task_tokens += self._unread
         self._unread.clear()
@@ -252,7 +232,7 @@ class _TaskReader:
 
     def _require_once(self, argument: Argument) -> None:
         """Raise if a flag with a single value is repeated. Invoke would misread it as a task."""
-        if not isinstance(self._task, CommandTask) or argument not in self._given_as_flags:
+        if argument not in self._given_as_flags:
             return
         if argument.takes_value and argument.kind is not list:
             flag = to_flag(argument.names[0])
@@ -260,11 +240,9 @@ class _TaskReader:
             raise build_refusal(f"{flag} was given twice", f"give it once: {flag} {value}")
 
     def _take_checked_flag(self) -> tuple[str, list[str]]:
-        """Take a flag off the line. For kubedrill's tasks, accept synonyms and refuse mistakes."""
+        """Take a flag off the line. Accept synonyms and refuse mistakes."""
         task = self._task
-        if not isinstance(task, CommandTask):
-            return self._take_flag()
-        if is_our_task(task) and self._unread[0] == "--dry-run":
+        if self._unread[0] == "--dry-run":
             self._unread[0] = "--dry"
         if self._take_json_output(task):
             return "--json", ["--json"]
@@ -274,7 +252,7 @@ class _TaskReader:
         # Skip the checks for `--no-...` flags, which are valid, and if the user only wants help.
         if flag in self._context.inverse_flags or wants_help:
             return flag, words
-        if flag not in self._argument_by_flag:
+        if flag not in self._argument_by_flag or flag in _MISLEADING_CORE_FLAGS:
             raise habits.build_unknown_flag_error(flag, task.typed_name, self._context.flag_names())
         if flag in self._context.flags and self._needs_value(flag):
             self._require_value(task, flag, words)
@@ -288,7 +266,7 @@ class _TaskReader:
         """Raise if a flag has no value, another flag as its value, or text for a number."""
         # `--arguments --dry-run` is allowed: that value is passed to the user's own script or
         # playbook, which may have a dry run of its own.
-        if is_our_task(task) and words[1:] == ["--dry-run"] and flag != "--arguments":
+        if words[1:] == ["--dry-run"] and flag != "--arguments":
             raise build_refusal(f"{flag} needs a value before --dry-run")
         argument = self._argument_by_flag[flag]
         value = _extract_value(flag, words)
@@ -307,10 +285,7 @@ class _TaskReader:
         if "--json" not in task_flags or task_flags["--json"].takes_value:
             return False
         # In some commands, -o is the short form of another flag, whose value may be "json".
-        if (
-            self._unread[0].startswith("-o")
-            and task.typed_name in short_flags.COMMANDS_WITH_OTHER_O_FLAG
-        ):
+        if self._unread[0].startswith("-o") and "-o" in task_flags:
             return False
         # The flag is one token (`-ojson`) or two (`-o json`).
         for word_count in (1, 2):

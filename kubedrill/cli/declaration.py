@@ -70,9 +70,9 @@ class ByFlag(Generic[_Choice]):
 
 
 class Declaration(NamedTuple):
-    """The arguments of the decorator `task`, which explains them. A user's task has no `group`."""
+    """The arguments of the decorator `task`, which explains them."""
 
-    group: HelpGroup | None
+    group: HelpGroup
     rank: int
     cluster: ByFlag[DefaultCluster]
     effect: ByFlag[str]
@@ -81,11 +81,6 @@ class Declaration(NamedTuple):
     sections: Mapping[str, Sequence[str]] = {}
     may_be_empty: Sequence[str] = ()
     gives_verdict: bool = False
-
-    @property
-    def is_user_defined(self) -> bool:
-        """Whether the task comes from a user's own tasks.py, and not from kubedrill."""
-        return self.group is None
 
     @property
     def needs_cluster(self) -> bool:

@@ -26,10 +26,6 @@ def run(
     declared_change = describe_change(declaration.effect, flags)
     if not declared_change:
         return command()
-    # A user's own task would not stop before its first change, so do not start it.
-    if declaration.is_user_defined:
-        print_plan(declared_change, ())
-        return None
     try:
         with dry_run.enabled():
             return command()

@@ -11,19 +11,16 @@ from invoke.parser.argument import Argument
 from invoke.parser.context import to_flag
 from invoke.program import Program
 
-from kubedrill.cli.arguments import is_our_task
 from kubedrill.cli.help import find_placeholder
 from kubedrill.cli.invoke_flags import build_refusal
 
 
 def require_no_empty_values(program: Program) -> None:
-    """Raise ParseError if a kubedrill command has an empty value that its declaration forbids."""
+    """Raise ParseError if a command has an empty value that its declaration forbids."""
     if program.args.help.value:  # the line of a request for help has empty arguments
         return
     for call in program.tasks:
         task = program.collection[call.name]
-        if not is_our_task(task):
-            continue
         for argument in _list_empty([*call.args.values(), *program.args.values()]):
             name = str(argument.name)
             if name in task.declaration.may_be_empty:

@@ -12,7 +12,6 @@ from invoke.parser.argument import Argument
 from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
-from kubedrill.cli import short_flags
 from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
 from kubedrill.results import outcomes
@@ -175,18 +174,14 @@ def _label_positional(task: CommandTask, argument: Argument) -> str:
 
 
 def _label_flag(task: CommandTask, argument: Argument) -> str:
-    """Return the label of a flag: '-f, --filename PATH'. Only familiar short forms are shown."""
+    """Return the label of a flag: '-f, --filename PATH'."""
     flag = _long_flag(argument)
     if argument.default is True:  # the flag is on by default, so show how to turn it off
         return "    " + flag.replace("--", "--no-", 1)
     if argument.takes_value:
         flag += f" {find_placeholder(task, argument)}"
-    parameters = task.argspec(task.body).parameters
-    is_users_task = task.declaration.is_user_defined
-    for letter in argument.names[1:]:  # the first name is the long flag
-        if is_users_task or short_flags.is_shown(letter, str(argument.name), parameters):
-            return f"-{letter}, {flag}"
-    return f"    {flag}"
+    letters = argument.names[1:]  # the first name is the long flag
+    return f"-{letters[0]}, {flag}" if letters else f"    {flag}"
 
 
 def _long_flag(argument: Argument) -> str:

@@ -8,19 +8,16 @@ from __future__ import annotations
 
 import signal
 import sys
-from typing import Any
 
 from invoke.exceptions import Exit, ParseError
 from invoke.program import Program
-from invoke.tasks import Task
 
 from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.arguments import convert_positionals_to_flags, has_only_our_tasks, is_our_task
+from kubedrill.cli.arguments import convert_positionals_to_flags
 from kubedrill.cli.empty_values import require_no_empty_values
 from kubedrill.cli.exit_status import handle_errors
 from kubedrill.cli.invoke_flags import RefusedLine
-from kubedrill.cli.task import CommandTask
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import outcomes
 from kubedrill.system import endings
@@ -31,8 +28,6 @@ def _parse_tasks(self: Program) -> None:
     try:
         _parse_and_check(self)
     except ParseError as error:
-        if _begins_with_users_task(self):
-            raise
         raise Exit(str(error), code=outcomes.EXIT_STATUS[outcomes.ERROR]) from None
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
@@ -42,10 +37,9 @@ def _parse_and_check(self: Program) -> None:
     """Rewrite the command line, let Invoke parse it, and check Invoke's own flags."""
     _accept_leading_dry_run(self)
     typed = _read_typed_words(self)
-    if has_only_our_tasks(self.collection):
-        typed = _handle_version_and_help(self, typed)
-        typed = habits.translate(typed, lambda line: _is_valid_line(self, line))
-        _require_known_help_topic(self)
+    typed = _handle_version_and_help(self, typed)
+    typed = habits.translate(typed, lambda line: _is_valid_line(self, line))
+    _require_known_help_topic(self)
 
     try:
         self.core.unparsed = convert_positionals_to_flags(
@@ -62,8 +56,7 @@ def _parse_and_check(self: Program) -> None:
             document.print_refusal(typed, reason)
         raise
 
-    has_our_task = any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks)
-    if has_our_task and not self.args.help.value:
+    if self.tasks and not self.args.help.value:
         invoke_flags.check(self)
 
 
@@ -72,14 +65,6 @@ def _require_known_help_topic(program: Program) -> None:
     topic = program.args.help.value
     if isinstance(topic, str) and topic not in program.collection:
         raise habits.build_unknown_command_error(topic, list(program.collection.task_names))
-
-
-def _begins_with_users_task(program: Program) -> bool:
-    """Return whether the first word names a task of the user's own tasks.py."""
-    words = program.core.unparsed
-    if not words or words[0] not in program.collection.task_names:
-        return False
-    return not is_our_task(program.collection[words[0]])
 
 
 def _accept_leading_dry_run(program: Program) -> None:
@@ -148,38 +133,27 @@ def _parse_cleanup(self: Program) -> None:
 
 
 def _show_requested_help(program: Program) -> None:
-    """Print kubedrill's help and exit, if the line is empty or asks for help on our tasks."""
+    """Print kubedrill's help and exit, if the line is empty or asks for help."""
     # True for a plain `--help`, and the task's name for `TASK --help`.
     topic = program.args.help.value
     is_empty_line = not (
         topic or program.tasks or program.args.list.value or program.args.complete.value
     )
-    wants_overview = topic is True or is_empty_line
-    if wants_overview and has_only_our_tasks(program.collection):
+    if topic is True or is_empty_line:
         _print(help_texts.format_overview(program.collection.tasks))
         raise Exit
     if isinstance(topic, str) and topic in program.collection:
         task = program.collection[topic]
-        if isinstance(task, CommandTask):
-            _print(help_texts.describe_command(topic, task, task.get_arguments()))
-            raise Exit
+        _print(help_texts.describe_command(topic, task, task.get_arguments()))
+        raise Exit
 
 
 def _complete(program: Program) -> None:
-    """Respond to Invoke's completion scripts, and exit. Leave a user's own tasks to Invoke."""
+    """Respond to Invoke's completion scripts, and exit."""
     from kubedrill.cli.completion import candidates
 
-    tasks: dict[str, Task[Any]] = {}
-    for name, aliases in program.collection.task_names.items():
-        tasks |= dict.fromkeys([name, *aliases], program.collection[name])
-    line = program.core.remainder
-    names_our_task = any(is_our_task(tasks[word]) for word in line.split() if word in tasks)
-    if not (has_only_our_tasks(program.collection) or names_our_task):
-        return
-    output = candidates.respond_to_invoke(line, tasks)
-    if output is not None:
-        _print(output)
-        raise Exit
+    _print(candidates.respond_to_invoke(program.core.remainder, program.collection.tasks))
+    raise Exit
 
 
 def print_version() -> None:

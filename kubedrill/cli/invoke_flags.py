@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import itertools
 from pathlib import Path
-from typing import Any
 
 from invoke.config import Config
 from invoke.exceptions import Exit, ParseError
 from invoke.parser.context import to_flag
 from invoke.program import Program
-from invoke.tasks import Task
 from invoke.util import enable_logging
 
 from kubedrill.cli import default_cluster
@@ -51,7 +49,7 @@ class RefusedLine(ParseError):
 
 
 def check(program: Program) -> None:
-    """Apply or reject Invoke's own flags in a parsed line that contains a kubedrill command.
+    """Apply or reject Invoke's own flags in a parsed line that contains a command.
 
     Raises:
         Exit: the line asks for the version, which is printed.
@@ -140,7 +138,7 @@ def _require_no_cluster_as_command(program: Program) -> None:
             )
         # `down logs` would delete the cluster `lab`, and then fail to collect its logs.
         uses_default_cluster = "name" in second.args and not second.args["name"].got_value
-        needs_cluster = _needs_cluster(program.collection[second.name])
+        needs_cluster = program.collection[second.name].declaration.needs_cluster
         if first.name == "down" and uses_default_cluster and needs_cluster:
             raise build_refusal(
                 f"'{second.name}' is a command, which cannot follow down",
@@ -148,9 +146,9 @@ def _require_no_cluster_as_command(program: Program) -> None:
             )
 
 
-def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
+def _may_be_followed_by_cluster(task: CommandTask) -> bool:
     """Return whether users may mean the word after a command as the name of its cluster."""
-    if not isinstance(task, CommandTask) or task.declaration.command_may_follow:
+    if task.declaration.command_may_follow:
         return False
     # True for commands that take the cluster as a positional argument, and for those that delete
     # data (NAMED), where a misunderstanding is costly.
@@ -158,8 +156,3 @@ def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
         isinstance(task, MayNameCluster)
         or task.declaration.cluster.otherwise is DefaultCluster.NAMED
     )
-
-
-def _needs_cluster(task: Task[Any]) -> bool:
-    """Return whether a task fails without its cluster. A user's own task is assumed to."""
-    return not isinstance(task, CommandTask) or task.declaration.needs_cluster

@@ -1,7 +1,4 @@
-"""The decorator `task`, which declares a command, and the classes of commands.
-
-A user's own tasks.py may use these classes, too.
-"""
+"""The decorator `task`, which declares a command, and the classes of commands."""
 
 from __future__ import annotations
 
@@ -53,21 +50,9 @@ class CommandTask(Task):  # type: ignore[type-arg]
     # The parameter that may also be given as an optional positional argument; '' for none.
     word = ""
 
-    def __init__(self, *args: Any, declaration: Declaration | None = None, **options: Any) -> None:
+    def __init__(self, *args: Any, declaration: Declaration, **options: Any) -> None:
         super().__init__(*args, **options)
-        self.declaration = declaration or self._assume_declaration()
-
-    def _assume_declaration(self) -> Declaration:
-        """Return a default declaration for a user's task: `@invoke.task(klass=...)` gives none."""
-        has_name = "name" in self.argspec(self.body).parameters
-        return Declaration(
-            group=None,
-            rank=0,
-            cluster=ByFlag(DefaultCluster.ONLY_ONE if has_name else DefaultCluster.NONE),
-            effect=ByFlag(f"run {self.typed_name}"),
-            values={},
-            command_may_follow=True,
-        )
+        self.declaration = declaration
 
     @property
     def typed_name(self) -> str:
@@ -85,16 +70,9 @@ class CommandTask(Task):  # type: ignore[type-arg]
         arguments = super().get_arguments(ignore_unknown_help)
         self.help = help_texts  # get_arguments has emptied self.help
         for argument in arguments:
-            argument.names = (argument.names[0], *self._find_short_forms(argument))
+            letters = short_flags.find_letters(self.typed_name, str(argument.name))
+            argument.names = (argument.names[0], *letters)
         return arguments
-
-    def _find_short_forms(self, argument: Argument) -> list[str]:
-        """Return a flag's short forms: fixed ones for kubedrill's tasks, Invoke's for a user's."""
-        if self.declaration.is_user_defined:
-            # Invoke takes the first unused character of a name, even a dash or the h of -h.
-            return [letter for letter in argument.names[1:] if letter not in ("h", "-", "_")]
-        letter = short_flags.find_letter(self.typed_name, str(argument.name))
-        return [letter] if letter else []
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run the command on its cluster. With `--dry`, stop it before its first change."""

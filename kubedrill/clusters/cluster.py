@@ -187,14 +187,13 @@ class Cluster:
         """Scale a time limit that is meant for real hardware to the speed of these nodes."""
         return speed.stretch_timeout(seconds, self.slowdown)
 
-    def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
+    def require_finished(self, *, ignore: Collection[Task] = ()) -> None:
         """Raise if a command on this cluster was interrupted, and has to be finished first.
 
         Args:
-            but: the same as `ignore`, kept for callers of earlier releases.
             ignore: the interrupted commands that do not matter to the caller.
         """
-        record.require_finished(self.spec.name, self.unfinished, (*but, *ignore))
+        record.require_finished(self.spec.name, self.unfinished, ignore)
 
     def node(self, name: str) -> Node:
         """Return a node by its host name, with or without the cluster's name in front."""

@@ -187,7 +187,7 @@ class PortMapping(Frozen):
     Args:
         listen_address: 0.0.0.0 opens the port on a host that is reached by tcp://. 127.0.0.1 keeps
             it from other containers if kubedrill runs in one. It is not serialized with the other
-            settings, because earlier releases refuse unknown keys; the provider stores it.
+            settings; the provider stores it.
     """
 
     node_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="nodePort")
@@ -236,8 +236,7 @@ class NodeSettings(Frozen):
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Omit newer keys that are empty.
 
-        Earlier releases would refuse them. They would also change the hash of the settings, by
-        which measurements of different runs are grouped.
+        They would change the hash of the settings, by which measurements of runs are grouped.
         """
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 

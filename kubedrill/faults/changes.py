@@ -24,7 +24,7 @@ from kubedrill.faults.model import (
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import SettingsClash
-from kubedrill.kube.components.static_pods import STATIC_PODS, build_stop_command
+from kubedrill.kube.components.static_pods import STATIC_PODS, stop
 
 _ABSOLUTE_PATH = re.compile(r"(/[A-Za-z0-9][A-Za-z0-9._-]*)+")
 # Where a node keeps the original version during a fault. The path is deliberately ordinary, so that
@@ -168,7 +168,7 @@ class ChangeFile(OnNode):
         # no static pod, not even the API server, until the API responds. A restart ends that wait.
         pattern = "(etcd|kube-apiserver)" if self.restart == "etcd" else self.restart
         list_containers = f'crictl ps --quiet --name "^{pattern}\\$"'
-        stop_containers = f"for i in $({list_containers}); do {build_stop_command('$i')}; done"
+        stop_containers = f"for i in $({list_containers}); do {stop('$i')}; done"
         return f"{{ {stop_containers}; systemctl restart kubelet; }}"
 
 

@@ -35,7 +35,6 @@ from kubedrill.faults.model import (
     ClusterUndo,
     Fault,
     Plan,
-    list_plans,
 )
 from kubedrill.faults.perform import await_before, holds, mend, perform, verify
 from kubedrill.faults.undo import older_entries
@@ -235,7 +234,7 @@ def require_no_clash(cluster: ClusterNodes, *faults: Fault) -> None:
 def _list_plans_or_refuse(fault: Fault, cluster: ClusterNodes, mark: str) -> tuple[Plan, ...]:
     """Return a fault's plans. Raise FaultRefused if the cluster's configuration conflicts."""
     try:
-        return list_plans(fault, cluster, mark)
+        return fault.plans(cluster, mark)
     except SettingsClash as clash:
         raise FaultRefused(clash.what, evidence=clash.evidence, todo=clash.todo) from clash
 

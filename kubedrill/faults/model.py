@@ -326,16 +326,6 @@ class Fault(Protocol):
         ...
 
 
-def list_plans(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-    """Return the plans of a fault.
-
-    Users' faults may define or override them under the released name `ways`.
-    """
-    make_plans = getattr(fault, "ways", None) or fault.plans
-    plans: tuple[Plan, ...] = make_plans(cluster, mark)
-    return plans
-
-
 def node_name(cluster: ClusterView, node_ref: NodeRef) -> str:
     """Return the full host name of a node that is given by a short name or as a target.
 
@@ -353,12 +343,6 @@ def join_names(*nodes: NodeRef) -> str:
 def to_data(action: Action | Check | ClusterUndo) -> dict[str, Any]:
     """Convert an action, a check or an undo of a whole cluster to data for JSON."""
     return {"kind": type(action).__name__, **asdict(action)}
-
-
-def from_data(data: Any) -> Action | Check:
-    """Convert data from JSON to an action or a check."""
-    step: Action | Check = _parse(data, Power, StateIs, Command, *STEPS)
-    return step
 
 
 def parse_actions(data: Any) -> tuple[Action, ...]:
@@ -423,7 +407,7 @@ class NotUndone:
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the plans of the fault, without their undo at the end of the block."""
-        return tuple(replace(plan, left_out=True) for plan in list_plans(self.fault, cluster, mark))
+        return tuple(replace(plan, left_out=True) for plan in self.fault.plans(cluster, mark))
 
 
 def require_safe_name(name: str, what: str) -> None:

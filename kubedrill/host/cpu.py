@@ -205,14 +205,6 @@ class CpuLog:
         self._readings: list[tuple[float, CpuTime]] = []
         self.note()
 
-    @classmethod
-    def replay(cls, notes: Sequence[tuple[float, CpuTime]]) -> CpuLog:
-        """Return a log of saved readings, whose clock is frozen at the last reading."""
-        second, cpu_time = notes[-1] if notes else (0.0, None)
-        log = cls(lambda: second, lambda: cpu_time, cores=1)
-        log._readings = list(notes)
-        return log
-
     def notes(self) -> tuple[tuple[float, CpuTime], ...]:
         """Take a new reading, and return all readings as (second of the run, CPU time)."""
         self.note()

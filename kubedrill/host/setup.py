@@ -35,7 +35,6 @@ from kubedrill.host.prerequisites import (
     run_apt,
 )
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
-from kubedrill.host.prerequisites import Prerequisite as Prerequisite  # a released name
 from kubedrill.system import dry_run, shell
 
 # answers: Docker responds.
@@ -147,13 +146,10 @@ def inspect_machine(answers: Callable[[], bool] = docker_responds) -> Machine:
     )
 
 
-def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tuple[SetupStep, ...]:
+def plan(machine: Machine) -> tuple[SetupStep, ...]:
     """Return the steps that install and start what this host lacks, in their order.
 
     Empty if it lacks nothing.
-
-    Args:
-        required: ignored, since the first build fetches Go. It is accepted for existing callers.
     """
     steps = _plan_package_steps(machine)
     # Nodes raise these limits themselves, but after a reboot Docker may start other containers

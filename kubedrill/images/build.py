@@ -8,7 +8,6 @@ from typing import Protocol
 
 from kubedrill.config import versions
 from kubedrill.host.go import go_release, go_toolchain
-from kubedrill.images import workshop
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.bundle import Bundle
@@ -252,7 +251,7 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
     """
     available = AvailableSources(docker)
     suites = bases.list_usual_and_built()
-    names = [workshop.name(), *go_release.names()]
+    names = list(go_release.names())
     built_versions = map(versions.parse, available.list_stored_versions())
     for kubernetes in {*versions.kubernetes_minors(), *built_versions}:
         for source, suite in itertools.product(sources.NAMES, suites):

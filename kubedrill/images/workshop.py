@@ -16,13 +16,12 @@ from typing import Any
 from kubedrill.errors import BuildFailed, CommandFailed, DaemonUnavailable, KubedrillError
 from kubedrill.host import facts, processor
 from kubedrill.host.docker import base_images, engine
-from kubedrill.images import digest
 from kubedrill.providers.docker import daemon_host, isolation
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import shell
 
-# Earlier releases made an image of this name, which `invoke prune` removes.
+# No build makes this image any more; `invoke prune` removes it.
 IMAGE = "kubedrill/workshop"
 # The default image of the workshop.
 BASE = base_images.DEBIAN.image
@@ -41,11 +40,6 @@ def has_tools(*programs: str) -> bool:
 def has_mmdebstrap() -> bool:
     """Return whether this user can run mmdebstrap on this host."""
     return has_tools("mmdebstrap") and (facts.is_root() or has_tools("newuidmap"))
-
-
-def name() -> str:
-    """Return the name that earlier releases gave the workshop's image. No such image is built."""
-    return f"{IMAGE}:{digest.content_address(BASE, *processor.cache_key_parts())}"
 
 
 def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:

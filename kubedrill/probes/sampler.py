@@ -111,10 +111,6 @@ class Sampler:
         timeout: float = 1.0,
         asker: Asker | None = None,
     ) -> None:
-        if not hasattr(probe, "probe_info"):
-            # A probe that a user wrote for an earlier release calls this attribute `lane`. It may
-            # be a frozen dataclass, so bypass its __setattr__.
-            object.__setattr__(probe, "probe_info", getattr(probe, "lane"))  # noqa: B009
         self.probe_info = probe.probe_info
         self.probe = probe
         self._pace = pace

@@ -35,24 +35,3 @@ def await_api_server(node: Node, within: float) -> None:
         every=0.5,
         what=f"the API server of {node.name}",
     )
-
-
-def as_written(component: str, manifest: str) -> str:
-    """Return a shell script that fails unless a component runs with its manifest's flags.
-
-    kubedrill does not use this function, which is kept for programs that import it. For reading
-    a manifest as YAML, see kube/components/static_manifest.py.
-
-    Args:
-        component: the name of the process, such as 'kube-apiserver'.
-        manifest: the path of its static pod manifest in the node.
-    """
-    return (
-        # Read the flags in the manifest.
-        f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {manifest} | sort); "
-        # Find the oldest process of the component, and read its flags.
-        f"pid=$(pgrep -o -f '^{component} ') || {{ echo {component} is not running; exit 1; }}; "
-        "flags=$(tr '\\0' '\\n' < /proc/$pid/cmdline | grep '^--' | sort); "
-        # Compare the two sorted lists.
-        '[ "$wanted" = "$flags" ] || { echo its flags differ from its manifest; exit 1; }'
-    )

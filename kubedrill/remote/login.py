@@ -140,10 +140,6 @@ class Login:
         )
 
 
-# Code written for earlier releases imports this name from here.
-program = kubectl.program
-
-
 def _collect_entries(
     documents: Sequence[tuple[Path, MappingNode]], context_entry: MappingNode
 ) -> dict[str, MappingNode]:

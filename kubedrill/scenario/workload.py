@@ -312,7 +312,3 @@ def namespace() -> dict[str, Any]:
 def manifest(*objects: dict[str, Any]) -> str:
     """Return objects, and the namespace for them, as YAML for `kubectl apply`."""
     return to_yaml([namespace(), *objects])
-
-
-# Names of earlier releases.
-REQUESTS = {"cpu": build_resources()["requests"]["cpu"]}

@@ -52,11 +52,6 @@ def read_kind_version() -> str:
     return versions.component_version(COMPONENT, MODULE)
 
 
-def _starts_with_version(arguments: Sequence[str]) -> bool:
-    """Return whether a call has the old form: a Kubernetes version instead of a volume's name."""
-    return bool(arguments) and arguments[0][:1].isdigit()
-
-
 def compute_node_image_name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the node image for these inputs. Its tag is a hash of them.
 

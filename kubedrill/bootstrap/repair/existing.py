@@ -55,33 +55,19 @@ class ExistingNodes:
         return {**self.joined, **self.reset}
 
 
-def find_existing(
-    provider: Provider, spec: ClusterSpec, console: Reporter, guard: Guard = lambda _: None
-) -> tuple[bool, dict[str, Node]]:
-    """Return whether to start from scratch, and the nodes that have joined already, by host name.
-
-    If an interrupted run left nodes that never became a cluster, they are removed. If a cluster has
-    lost nodes, it is prepared for new ones: the disks of the lost nodes are set aside. Nodes that
-    were reset are kept, and are not in the result.
+def examine(
+    provider: Provider, spec: ClusterSpec, guard: Guard, clock: Clock = time
+) -> ExistingNodes:
+    """Return what exists of a cluster, and remove nothing.
 
     Args:
-        guard: called with nodes before they are removed with their disks. It raises to keep them.
+        guard: called with nodes that would be removed with their disks. It raises to keep them.
 
     Raises:
         InvalidSpec: a cluster of that name exists with other settings.
         KubedrillError: the cluster lost too much to be repaired, or another command must first
-            continue its interrupted task. Nothing was changed.
+            continue its interrupted task.
     """
-    existing = examine(provider, spec, guard)
-    remove_remains(provider, spec.name, existing, console)
-    prepare_repair(provider, spec, existing, console)
-    return existing.is_new, existing.joined
-
-
-def examine(
-    provider: Provider, spec: ClusterSpec, guard: Guard, clock: Clock = time
-) -> ExistingNodes:
-    """Return what exists of a cluster. Raise as `find_existing` does, and remove nothing."""
     network = provider.network(spec.name)
     if network is None:
         return _examine_without_network(provider, spec.name, guard)

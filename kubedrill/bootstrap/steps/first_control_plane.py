@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -89,12 +89,6 @@ def _write_on_error(node: Node) -> Iterator[list[File]]:
         with contextlib.suppress(KubedrillError):
             node.write(files)
         raise
-
-
-def _names_a_source(arguments: Sequence[object]) -> bool:
-    """Detect a call in an earlier release's form, which had a string in the position of `parts`."""
-    position_of_parts = 6  # `self` is at 0
-    return any(isinstance(argument, str) for argument in arguments[position_of_parts:])
 
 
 @dataclass(frozen=True)

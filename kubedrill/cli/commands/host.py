@@ -20,6 +20,7 @@ from kubedrill.config import spec
 from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.errors import DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
+from kubedrill.host import prerequisites
 from kubedrill.host import setup as install
 from kubedrill.host.vms import libvirtd, setup_vms
 from kubedrill.images import build as building
@@ -220,7 +221,7 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     docker = cluster.local_platform(console).docker
     needed = _find_needed_builds(docker, keep_current=not everything)
     locations = pruning.shelves(
-        docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh_libvirt
+        docker, vagrant=prerequisites.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh_libvirt
     )
     removed, failures = pruning.prune(locations, needed, dry=dry)
     if removed:

@@ -202,7 +202,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
     with lock_cluster(console, name) as (platform, target), dry_run.preparing():
         lifecycle.require_running(target)
         if registry:
-            push = partial(registries.bring, say=console.say, proxy=target.proxy)
+            push = partial(registries.push_image, say=console.say, proxy=target.proxy)
             destination = f"the registry of {name}, which its nodes try first"
         else:
             push = None

@@ -13,9 +13,6 @@ from kubedrill.images import build as building
 from kubedrill.system import dry_run, paths, shell
 from kubedrill.terminal.console import Console
 
-# The pytest ID of the thorough test of the drill that `invoke test` runs without flags. Every CI
-# run must include it.
-FIRST_DRILLS = ("cluster/drills/test_drills.py::test_the_drill_passes[ha-failover]",)
 # pytest's exit status if no test matches.
 _EXIT_NO_TESTS = 5
 # The CPU architectures that can be emulated; see tests/host/processors.py.

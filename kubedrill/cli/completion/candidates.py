@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from invoke.parser.argument import Argument
 from invoke.parser.context import ParserContext, to_flag
-from invoke.tasks import Task
 
 from kubedrill.cli.completion import values
 from kubedrill.cli.completion.scripts import SCRIPTS
 from kubedrill.cli.task import CommandTask, MayNameCluster, TakesCommand
 
-_Tasks = Mapping[str, Task[Any]]
+_Tasks = Mapping[str, CommandTask]
 _COMMON_FLAGS = ("--dry", "--dry-run", "--help")
 _TOP_LEVEL_FLAGS = (*_COMMON_FLAGS, "--list", "--print-completion-script", "--version")
 # Appended to the line to mark the cursor, so that an empty last word survives the split. No real
@@ -36,13 +35,13 @@ def respond_to_script(line: str, tasks: _Tasks) -> str:
     """
     *finished, current = _split_line(line + _CURSOR)
     arguments = finished[1:]  # without the program's name
-    candidates = find_candidates(arguments, current.removesuffix(_CURSOR), tasks) or Candidates()
+    candidates = find_candidates(arguments, current.removesuffix(_CURSOR), tasks)
     kind = "files" if candidates.has_files else "words"
     return "\n".join([kind, *candidates.words]) + "\n"
 
 
-def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
-    """Return the output for Invoke's completion scripts; None to let Invoke complete a user's task.
+def respond_to_invoke(line: str, tasks: _Tasks) -> str:
+    """Return the output for Invoke's completion scripts.
 
     These scripts do not say whether the cursor is still in the last word. The word counts as
     unfinished if it is a prefix of a candidate without being a candidate itself.
@@ -51,23 +50,20 @@ def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
     if words:
         *earlier_words, last_word = words
         candidates = find_candidates(earlier_words, last_word, tasks)
-        if candidates is None:
-            return None
         if candidates.words and last_word not in candidates.words:
             return _format_words(candidates)
         if candidates.has_files and not candidates.words:
             return ""  # bash and zsh then offer files
     # The last word is finished, so complete the next one.
-    candidates = find_candidates(words, "", tasks)
-    return None if candidates is None else _format_words(candidates)
+    return _format_words(find_candidates(words, "", tasks))
 
 
 def _format_words(candidates: Candidates) -> str:
     return "".join(f"{word}\n" for word in candidates.words)
 
 
-def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates | None:
-    """Return the candidates that begin with the current word; None within a user's own task.
+def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates:
+    """Return the candidates that begin with the current word.
 
     Args:
         finished: the words before the current one, without the program.
@@ -75,10 +71,7 @@ def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Can
     command: _CommandLine | None = None
     for word in finished:
         if word in tasks and (command is None or command.may_end()):
-            task = tasks[word]
-            if not isinstance(task, CommandTask):
-                return None
-            command = _CommandLine(task)
+            command = _CommandLine(tasks[word])
         elif command:
             command.add(word)
     if command:

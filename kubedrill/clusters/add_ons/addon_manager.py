@@ -49,7 +49,7 @@ CREDENTIALS = (
 _TIMEOUT = 60
 
 
-def load_metrics_server_image(cluster: Cluster, say: Say) -> None:
+def bring_image(cluster: Cluster, say: Say) -> None:
     """Load the image of metrics-server into the nodes that lack it. A new cluster lacks it."""
     spare_images.load_into_nodes(cluster, spare_images.METRICS_SERVER, say)
 
@@ -79,7 +79,7 @@ def resume(cluster: Cluster, say: Say) -> None:
     paused = [node for node in _control_planes(cluster) if has_file(node, PAUSED)]
     if not paused:
         return
-    load_metrics_server_image(cluster, say)
+    bring_image(cluster, say)
     texts = render_files(survey(cluster))
     for node in paused:
         # Do not bring back files that the user has removed from the directory.
@@ -113,7 +113,7 @@ def copy_to_new_nodes(cluster: Cluster, say: Say = lambda _: None) -> None:
     managed = _nodes_with_manager(cluster)
     if not managed:
         return
-    load_metrics_server_image(cluster, say)
+    bring_image(cluster, say)
     for node in _control_planes(cluster):
         if node not in managed:
             _copy_manager(cluster, source=managed[0], target=node)
@@ -237,8 +237,3 @@ def _find_copy(copies: list[dict[str, Any]], kind: str, name: str) -> dict[str, 
             "or run: invoke heal",
         ],
     )
-
-
-# Names of earlier releases.
-ask = run_kubectl
-bring_image = load_metrics_server_image

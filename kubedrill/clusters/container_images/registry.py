@@ -367,7 +367,3 @@ def _read_texts(node: Node, directory: str) -> dict[str, str]:
         return logs.texts_of(node.read_tree(directory))
     except NotFound:
         return {}
-
-
-# Names of earlier releases.
-bring = push_image

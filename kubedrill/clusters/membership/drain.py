@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from kubedrill.application.budgets import Budget as Budget
+from kubedrill.application.budgets import Budget
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership import drain_time
 from kubedrill.errors import CommandFailed, KubedrillError

@@ -23,7 +23,7 @@ from kubedrill.faults.model import (
 from kubedrill.faults.pods import REMOVED
 from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.static_pods import STATIC_PODS as STATIC_PODS
-from kubedrill.kube.components.static_pods import restart as restart
+from kubedrill.kube.components.static_pods import build_restart_command
 from kubedrill.kube.components.static_pods import stop as stop
 
 KUBELET_PKI = "/var/lib/kubelet/pki"
@@ -134,7 +134,7 @@ def _build_restore_script(archive: str, restore_marker: str) -> str:
         f"if [ -e {archive} ] && {{ [ -e {restore_marker} ] || ! long; }}; then\n"
         f"    touch {restore_marker}\n"
         f"    restore_short {archive}\n"
-        f"    {restart()}\n"
+        f"    {build_restart_command()}\n"
         "fi\n"
         f"rm -f {archive} {archive}.new {restore_marker}\n"
         f"rmdir {REMOVED} 2>/dev/null || true"

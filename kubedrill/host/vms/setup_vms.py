@@ -186,6 +186,3 @@ def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> 
         evidence=[f"{prerequisite.package}: {prerequisite.why}" for prerequisite in packages],
         todo=[advice],
     )
-
-
-VAGRANT_HOME = prerequisites.VAGRANT_HOME

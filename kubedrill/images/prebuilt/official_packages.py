@@ -8,7 +8,7 @@ import requests
 
 from kubedrill.host import tls
 from kubedrill.images.prebuilt.official_downloads import mirror as mirror
-from kubedrill.images.prebuilt.official_downloads import sites as sites
+from kubedrill.images.prebuilt.official_downloads import sites
 from kubedrill.system import parallel
 
 # Seconds until a site counts as unreachable.

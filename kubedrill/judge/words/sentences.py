@@ -14,8 +14,7 @@ from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
-from kubedrill.judge.words.requirement_sentences import describe_requirement as describe_requirement
-from kubedrill.judge.words.requirement_sentences import name_target as name_target
+from kubedrill.judge.words.requirement_sentences import describe_requirement, name_target
 from kubedrill.results import blocked, old_requirements
 from kubedrill.results.run import Requirement, Run
 

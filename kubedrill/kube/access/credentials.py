@@ -371,11 +371,3 @@ def _current_entry(config: dict[str, Any], kind: str) -> dict[str, Any]:
 
 def _named_entry(config: dict[str, Any], kind: str, name: str) -> dict[str, Any]:
     return next(entry[kind] or {} for entry in config[f"{kind}s"] if entry["name"] == name)
-
-
-def preload() -> None:
-    """Import the kubernetes library before it is needed.
-
-    The import takes a fifth of a second of a core.
-    """
-    import kubernetes  # noqa: F401

@@ -12,19 +12,14 @@ STATIC_PODS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-schedu
 def build_restart_command() -> str:
     """Return the command that stops the containers of a control plane's static pods."""
     # Shell variables: $c is the name of a component, and $i the ID of its container.
-    stop_container = build_stop_command("$i")
+    stop_container = stop("$i")
     stop_component = f'for i in $(crictl ps --quiet --name "^$c\\$"); do {stop_container}; done'
     return f"for c in {' '.join(STATIC_PODS)}; do {stop_component}; done"
 
 
-def build_stop_command(container: str) -> str:
+def stop(container: str) -> str:
     """Return the command that stops a container.
 
     If the container does not end within 5 s, it is killed.
     """
     return f"crictl stop --timeout 5 {container}"
-
-
-# Aliases under the names that earlier releases used.
-restart = build_restart_command
-stop = build_stop_command

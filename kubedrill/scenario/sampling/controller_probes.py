@@ -115,10 +115,6 @@ class ControllerProbes:
         if self._are_probes_running:
             self._lab.require_downtime(PINGING_WATCH_PROBE, limit, between=between, when=when)
 
-    def resumed_after(self) -> float:
-        """Return the seconds from the first fault until all watches with pings worked again."""
-        return self._lab.figures(PINGING_WATCH_PROBE).recoveries[0].lasted
-
     def require_ready_workers(self) -> None:
         """Require that no worker has been NotReady since this object was created."""
         if not self._lab.workers():
