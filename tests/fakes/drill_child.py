@@ -48,3 +48,8 @@ def run_scenario(names: Sequence[str], *, everything: bool = False, **fields: An
     return scenario.run(
         Console(), DrillRequest(tuple(names), **fields), Ledger(), everything=everything
     )
+
+
+def run_drills(*names: str, **fields: Any) -> int:
+    """Run the command `scenario`. `fields` are those of `DrillRequest`."""
+    return scenario.run(Console(), DrillRequest(names, **fields), Ledger(), everything=False)

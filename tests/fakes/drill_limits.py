@@ -7,8 +7,8 @@ from typing import Any
 
 from kubedrill.judge import outages
 from kubedrill.judge import requirements as rules
-from kubedrill.judge.limits import RequestLimit
-from kubedrill.results.run import ProbeInfo, Requirement, Sample
+from kubedrill.judge.limits import DOWNTIME, RequestLimit
+from kubedrill.results.run import ProbeInfo, Requirement, Sample, Window
 
 
 def require(
@@ -19,3 +19,25 @@ def require(
     figures = outages.compute_figures(lane, samples, [], until)
     sampling = rules.describe_sampling(lane, figures, **more)
     return rules.judge_requests(limit, figures, samples, sampling, when)
+
+
+def require_downtime(
+    lane: ProbeInfo,
+    samples: Sequence[Sample],
+    at_most: float,
+    between: Window | None = None,
+    when: str = "",
+    **more: Any,
+) -> Requirement:
+    """Return what `lab.require_downtime` requires."""
+    return require(lane, RequestLimit(DOWNTIME, at_most, between), samples, when, **more)
+
+
+def require_no_failure(
+    lane: ProbeInfo, samples: Sequence[Sample], until: float, **more: Any
+) -> Requirement:
+    """Return what `lab.require_no_failure` requires."""
+    never_down = require_downtime(lane, samples, 0, until=until, **more)
+    return rules.as_no_failure(
+        never_down, lane.title, outages.compute_figures(lane, samples, [], until)
+    )

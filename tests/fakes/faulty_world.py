@@ -14,7 +14,16 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import perform
 from kubedrill.faults.injection import inject
-from kubedrill.faults.model import Fault
+from kubedrill.faults.model import (
+    Action,
+    Check,
+    Fault,
+    RunsAsWritten,
+    StateIs,
+    parse_actions,
+    parse_checks,
+    to_data,
+)
 from kubedrill.faults.network import DropForward
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.locks import Owner
@@ -132,3 +141,10 @@ def broken_while(
         work()
         if end is not None:
             raise end
+
+
+def read_back(step: Action | Check) -> Action | Check:
+    """Return a step of a plan as a journal reads it, after it was stored as JSON."""
+    stored = json.loads(json.dumps([to_data(step)]))
+    parse = parse_checks if isinstance(step, StateIs | RunsAsWritten) else parse_actions
+    return parse(stored)[0]

@@ -11,7 +11,8 @@ from dataclasses import replace
 from random import Random
 from typing import Any
 
-from kubedrill._compat import judging
+from drill_limits import require_downtime
+
 from kubedrill.judge import outages as availability
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.words import notes
@@ -259,8 +260,8 @@ def quorum_lost() -> tuple[Run, Samples]:
         {replace(lane, interval=0.1): its for lane, its in outages.items()}, faults=faults
     )
     limits = [
-        judging.gap(lane.title, figures, 3, (9.9, 20), "while one is down")
-        for lane, figures in zip(run.lanes, run.figures, strict=True)
+        require_downtime(lane, samples[lane.name], 3, (9.9, 20), "while one is down", until=60.0)
+        for lane in run.lanes
     ]
     stored = Requirement(
         "every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"}
@@ -272,7 +273,7 @@ def drained() -> tuple[Run, Samples]:
     """A run that failed: the user's Service was down for 4.5 s."""
     fault = FaultSpan("drain", "lab-worker-1", "runs a pod of default/web", 9.9, 20)
     run, samples = measured({LANES[0]: [], WEB: [(10, 14.5)]}, faults=(fault,), drill="drain")
-    limit = judging.gap(WEB.title, run.figures[1], 0, None)
+    limit = require_downtime(WEB, samples[WEB.name], 0, until=60.0)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
     return replace(
         run, verdict=judged.verdict, bare_reason=judged.reason, requirements=(limit,)
@@ -287,7 +288,7 @@ def rehearsed() -> tuple[Run, Samples]:
     run, samples = measured({LANES[0]: [], WEB: [(21, 25.5)]}, faults=faults, drill="rehearse")
     limits = []
     for event, between in (("rollout", (5, 19)), ("drain", (20, 58))):
-        limit = judging.gap(WEB.title, run.figures[1], 0, between, event)
+        limit = require_downtime(WEB, samples[WEB.name], 0, between, event, until=60.0)
         limits.append(replace(limit, rule={**limit.rule, "event": event}))
     allowed = "no failed request"
     cells = (

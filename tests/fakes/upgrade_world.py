@@ -12,6 +12,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from lab_world import Clock
 
+from kubedrill.application.budgets import Budget
 from kubedrill.clusters import lifecycle
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.cluster import Cluster, Platform
@@ -239,7 +240,7 @@ class World:
                     )
                 self.closed.add(name)
                 if drain.select_blocked_pods(
-                    going, [drain.Budget(one) for one in self.budgets], hopeless=False
+                    going, [Budget(one) for one in self.budgets], hopeless=False
                 ):
                     return Result(1, "", "global timeout reached: 5m0s")
             case ("kubectl", "run", *_):

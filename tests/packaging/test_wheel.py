@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from copied_drills import copy_drills
 
 import kubedrill
 from kubedrill.config import versions
@@ -19,7 +20,6 @@ from kubedrill.scenario import discovery
 from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
-RELEASED = ROOT / "tests" / "data" / "drills-400d4fa.tar.gz"
 KEPT_OUT = shutil.ignore_patterns("__pycache__", ".*", "*.egg-info", "build", "dist")
 PIP = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check")
 
@@ -122,9 +122,8 @@ def test_pytest_collects_its_drills(environment: Path, shipped: Path) -> None:
     assert not (shipped / ".pytest_cache").exists()
 
 
-def test_drills_of_a_released_version_are_collected(environment: Path, tmp_path: Path) -> None:
-    """Unchanged, in a folder of their own: they import modules that have moved."""
-    shell.run(["tar", "--extract", "--no-same-owner", "--file", str(RELEASED)], cwd=tmp_path)
+def test_copied_drills_are_collected(environment: Path, tmp_path: Path) -> None:
+    copy_drills(tmp_path)
     pytest_here = [
         str(environment / "bin" / "python"),
         "-m",
@@ -136,15 +135,15 @@ def test_drills_of_a_released_version_are_collected(environment: Path, tmp_path:
     ]
     said = shell.run([*pytest_here, "scenarios"], cwd=tmp_path, timeout=120).stdout
     assert "scenarios/ha_failover.py::ha-failover" in said
-    assert "26 tests collected" in said
+    assert "42 tests collected" in said
 
 
-def test_drills_of_a_released_version_run_beside_its_own(environment: Path, tmp_path: Path) -> None:
+def test_copied_drills_run_beside_its_own(environment: Path, tmp_path: Path) -> None:
     """Their files have the same names.
 
     Without a container engine, a drill begins and finds no cluster.
     """
-    shell.run(["tar", "--extract", "--no-same-owner", "--file", str(RELEASED)], cwd=tmp_path)
+    copy_drills(tmp_path)
     nothing = {"DOCKER_HOST": f"unix://{tmp_path}/none", "XDG_STATE_HOME": str(tmp_path)}
     argv = [str(environment / "bin" / "kubedrill"), "scenario", "hello", "--name", "nowhere"]
     result = shell.run(argv, cwd=tmp_path, env=nothing, check=False, timeout=120)

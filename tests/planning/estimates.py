@@ -97,6 +97,7 @@ TESTS: dict[str, float] = {
     "test_docker_29.py*firewall": 270,
     "test_docker_29.py": 45,
     "test_docker_over_tls.py": 150,
+    "test_copied_drills.py": 60,
     "test_drills.py*a_saved_run": 3,
     "test_drills.py*on_itself": 460,
     "test_drills.py*passes[ha-failover]": 150,

@@ -120,10 +120,10 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _SILENT_CONNECTIONS, _KOPF),
     "kubedrill/scenario/fitting/": ("test_tainted_worker.py", "test_without_workers.py"),
     "kubedrill/kube/scheduling.py": ("test_tainted_worker.py",),
-    "kubedrill/scenario/": ("test_probe_pod.py", "test_released_drills.py"),
+    "kubedrill/scenario/": ("test_probe_pod.py", "test_copied_drills.py"),
     "kubedrill/results/": ("test_checker_in_container.py",),
-    "kubedrill/judge/": ("test_drills.py*fails[drain", "test_released_drills.py"),
-    "kubedrill/_compat/": ("test_released_drills.py",),
+    "kubedrill/judge/": ("test_drills.py*fails[drain", "test_copied_drills.py"),
+    "kubedrill/api.py": ("test_copied_drills.py",),
     "kubedrill/probes/": ("test_probe_pod.py",),
     "kubedrill/rehearsal/play/webhook_": (_WEBHOOK,),
     "kubedrill/rehearsal/": (

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import official_sites
 import pytest
+from packages_builder import make_builder
 from workload import kubectl
 
 from kubedrill.clusters import down, up
@@ -23,6 +24,7 @@ from kubedrill.clusters.container_images import registry
 from kubedrill.config import parts, versions
 from kubedrill.faults.temporary import listed
 from kubedrill.images import build, prune
+from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import rootfs
@@ -55,7 +57,7 @@ def cut() -> set[str]:
 @pytest.fixture(scope="module")
 def source(
     place: Platform, tmp_path_factory: pytest.TempPathFactory, cut: set[str]
-) -> Iterator[official_packages.Packages]:
+) -> Iterator[Builder]:
     """Packages from the stand-in, whose names are this test's own:
     what a user has of official ones stays.
     """
@@ -82,9 +84,7 @@ def source(
             patch.setenv(name, value)
         patch.setattr(paths, "repository", lambda: folder)
         patch.setattr(versions, "repository", lambda: folder)
-        made = official_packages.Packages(
-            place.docker, version, rootfs.choose(), compiler, place.missing, print
-        )
+        made = make_builder(place.docker, version, rootfs.choose(), compiler, place.missing, print)
         before = set(paths.cache().glob("packages/official-*"))
         try:
             yield made
@@ -101,9 +101,7 @@ def source(
 
 
 @pytest.fixture(scope="module")
-def lab(
-    source: official_packages.Packages, place: Platform, console: Console, user_config: Path
-) -> Iterator[Cluster]:
+def lab(source: Builder, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
     """A cluster of what the stand-in serves."""
     assert not source.ready()
     settings = {"kubernetes": source.kubernetes, "workers": 1, "hollow": 1, "loadBalancer": True}
@@ -114,7 +112,7 @@ def lab(
         down.down(place.provider, asked.name, console)
 
 
-def test_the_proxy_is_asked_for_the_sites(source: official_packages.Packages) -> None:
+def test_the_proxy_is_asked_for_the_sites(source: Builder) -> None:
     assert official_packages.unreachable() == ()
     assert (
         official_packages.newest_patch(versions.minor_of(source.kubernetes))
@@ -124,7 +122,7 @@ def test_the_proxy_is_asked_for_the_sites(source: official_packages.Packages) ->
 
 
 def test_nodes_run_what_was_fetched(
-    lab: Cluster, source: official_packages.Packages, api: Kube, cut: set[str]
+    lab: Cluster, source: Builder, api: Kube, cut: set[str]
 ) -> None:
     assert lab.source == build.PACKAGES
     assert cut == set()

@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 from workload import kubectl
 
-from kubedrill.application.workloads import Workload
-from kubedrill.checkup import live, placement, proof, rules
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import live, proof, rules
+from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.rules import Finding
 from kubedrill.clusters import publishing
 from kubedrill.clusters.cluster import Cluster
@@ -106,10 +107,9 @@ def objects(
     return made
 
 
-def examined(there: ForeignCluster) -> tuple[list[Finding], list[Workload]]:
-    found = live.read_workloads(there.login.kubectl, "shop")
-    nodes = json.loads(there.login.kubectl("get", "nodes", "--output=json").stdout)["items"]
-    return rules.examine(found, sum(map(placement.takes_pods, nodes))), found
+def examined(there: ForeignCluster) -> tuple[list[Finding], Inventory]:
+    found = live.read_inventory(there.login.kubectl, "shop")
+    return [finding for finding in rules.findings_of(found) if not finding.accepted], found
 
 
 def proved(cluster: Cluster, there: ForeignCluster, console: Console) -> Run:
@@ -182,7 +182,7 @@ def test_an_update_that_ends_all_pods_at_once(
     findings, found = examined(there)
     assert [one.rule for one in findings] == ["all-at-once"]
     assert not all(one.ok for one in updated(there, console).requirements)
-    kubectl(lab, "apply", "--filename=-", stdin=rules.changed(findings, found))
+    kubectl(lab, "apply", "--filename=-", stdin=patch_file.render(findings, found))
     passed = updated(there, console)
     assert passed.verdict == "passed", passed.reason
 
@@ -207,7 +207,7 @@ def test_a_rule(lab: Cluster, there: ForeignCluster, console: Console, rule: str
     assert failed.ended or not all(one.ok for one in failed.requirements), failed.reason
     mended = [one for one in findings if one.rule == rule]
     assert any(mended[0].what in fact for fact in failed.facts), "the report names the fix"
-    kubectl(lab, "apply", "--filename=-", stdin=rules.changed(mended, found))
+    kubectl(lab, "apply", "--filename=-", stdin=patch_file.render(mended, found))
     settled(lab, 2)
     assert rule not in {one.rule for one in examined(there)[0]}
     passed = proved(lab, there, console)
@@ -223,7 +223,7 @@ def test_a_patch_brings_back_nothing_old(lab: Cluster, there: ForeignCluster, ho
     cart = ("--namespace", "shop", "deployment/cart")
     kubectl(lab, "scale", *cart, "--replicas=2")
     findings, found = examined(there)
-    patch = rules.changed([one for one in findings if one.rule == "abrupt-end"], found)
+    patch = patch_file.render([one for one in findings if one.rule == "abrupt-end"], found)
     kubectl(lab, "scale", *cart, "--replicas=3")
     kubectl(lab, "set", "image", *cart, "cart=kubedrill.local/cart:2")
     before = json.loads(kubectl(lab, "get", *cart, "--output=json").stdout)

@@ -11,7 +11,7 @@ from drilling import fails, function, passes
 from members import lose_and_replace
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube.components import etcd
+from kubedrill.kube.components import etcd, static_manifest
 from kubedrill.scenario.lab import Lab
 from kubedrill.terminal.console import Console
 
@@ -24,10 +24,9 @@ def test_the_first_member_is_replaced(lab: Cluster) -> None:
     as all do after `kubeadm upgrade`.
     """
     first = lab.node("control-plane-1")
-    members_in = function("etcd-disaster").__globals__["members_in"]
-    manifest = "/etc/kubernetes/manifests/etcd.yaml"
     lose_and_replace(lab, first.name)
-    assert members_in(first.run(["cat", manifest]).stdout) == {
+    members = static_manifest.read(first, "etcd").flag("initial-cluster").split(",")
+    assert {member.partition("=")[0] for member in members} == {
         node.name for node in etcd.etcd_nodes(lab.nodes)
     }
 

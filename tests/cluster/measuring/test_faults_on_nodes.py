@@ -116,12 +116,11 @@ def pid(node: Node, program: str) -> str:
     return node.run(["pgrep", "-o", "-f", f"^([^ ]*/)?{program}( |$)"], check=False).stdout.strip()
 
 
-def test_targets(lab: Cluster, pods: tuple[PodSnapshot, PodSnapshot]) -> None:
+def test_targets(lab: Cluster) -> None:
     name = f"{lab.spec.name}-control-plane-1"
     assert targets.etcd_leader(lab).node == name
     assert targets.lease_holder(lab, "kube-scheduler").node == name
     assert targets.lease_holder(lab, "kube-controller-manager").node == name
-    assert targets.node_of_pod(lab, "app=hello").node in (pods[0].node, pods[1].node)
     with pytest.raises(targets.NoTarget, match="no load balancer"):
         targets.behind_balancer(lab)
 

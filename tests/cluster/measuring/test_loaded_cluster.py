@@ -78,7 +78,7 @@ def test_from_a_file_with_docker_elsewhere(
             )
             assert (
                 "from a loaded build"
-                in there.invoke("up", "--name", NAME, "-w", "1", "--load-balancer").output
+                in there.invoke("up", "--name", NAME, "--workers", "1", "--load-balancer").output
             )
             there.invoke("scenario", "hello", "--name", NAME)
             there.invoke("add-node", "--name", NAME)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from shop_objects import BUDGET, DISK, SERVICE, autoscaler, budget, deployment, marked, node, pods
+from shop_objects import BUDGET, SERVICE, autoscaler, budget, deployment, marked, node, pods
 
 from kubedrill.application import workloads
 from kubedrill.application.workloads import Workload, sends_to
@@ -181,12 +181,6 @@ def test_only_a_statefulset_has_ordinals_and_its_autoscaler_adds_some() -> None:
 )
 def test_which_workload_is_the_dns(namespace: str, app: str, is_dns: bool) -> None:
     assert Workload(labelled("coredns", {"k8s-app": app}, namespace)).is_dns is is_dns
-
-
-def test_only_the_pods_of_a_deployment_share_a_disk() -> None:
-    assert Workload(deployment(volumes=DISK)).has_disk
-    assert not Workload(deployment(volumes=[{"name": "tmp", "emptyDir": {}}])).has_disk
-    assert not Workload(deployment(kind="StatefulSet", volumes=DISK)).has_disk
 
 
 @pytest.mark.parametrize(

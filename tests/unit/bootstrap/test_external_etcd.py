@@ -352,8 +352,9 @@ class TestGone:
         spec = self.up(world)
         world.provider.node(MEMBERS[2]).remove()
         world.healthy.remove(MEMBERS[2])
-        fresh, joined = there.find_existing(world.provider, spec, Console())
-        assert (fresh, MEMBERS[2] in joined) == (False, False)
+        found = there.examine(world.provider, spec, lambda _: None)
+        assert (found.is_new, MEMBERS[2] in found.joined) == (False, False)
+        there.prepare_repair(world.provider, spec, found, Console())
         world.up(spec)
         assert JOINED_MARKER_FILE in world.provider.node(MEMBERS[2]).disk
         assert any(
@@ -367,7 +368,7 @@ class TestGone:
         with pytest.raises(
             KubedrillError, match="lost lab-etcd-2, lab-etcd-3, and etcd has lost its quorum"
         ):
-            there.find_existing(world.provider, spec, Console())
+            there.examine(world.provider, spec, lambda _: None)
 
     def test_a_half_made_one_begins_anew(self, world: World) -> None:
         spec = self.up(world)
@@ -375,4 +376,5 @@ class TestGone:
             world.provider.node(name).disk.pop(
                 JOINED_MARKER_FILE if name in MEMBERS else "/var/lib/kubedrill/ready"
             )
-        assert there.find_existing(world.provider, spec, Console()) == (True, {})
+        found = there.examine(world.provider, spec, lambda _: None)
+        assert (found.is_new, found.joined) == (True, {})

@@ -18,6 +18,7 @@ from shop_objects import (
     deployment,
     findings,
     found,
+    inventory,
     marked,
     node,
     patches,
@@ -29,6 +30,7 @@ from shop_objects import (
 
 from kubedrill.application import workloads
 from kubedrill.checkup import live, rules
+from kubedrill.checkup.fixes import patch_file
 from kubedrill.errors import InvalidSpec, NotFound
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
@@ -282,15 +284,13 @@ def test_a_service_for_metrics_gets_only_a_note() -> None:
     assert patches(*objects) == {}
 
 
-def test_released_functions() -> None:
+def test_a_patch_takes_no_name_of_another_budget() -> None:
     other = budget({"maxUnavailable": 1, "selector": {"matchLabels": {"app": "ledger"}}}, allowed=1)
-    there = workloads.of_objects([deployment(), SERVICE, other, *pods("a", "a")])
-    made = rules.examine(there, 2)
+    there = inventory(deployment(), SERVICE, other, *pods("a", "a"))
+    made = rules.findings_of(there)
     assert [one.rule for one in made] == ["no-budget", "one-node"]
-    assert [one["metadata"]["name"] for one in yaml.safe_load_all(rules.changed(made, there))] == [
-        "cart-2",
-        "cart",
-    ]
+    written = yaml.safe_load_all(patch_file.render(made, there))
+    assert [one["metadata"]["name"] for one in written] == ["cart-2", "cart"]
 
 
 def test_which_workloads_serve_users() -> None:

@@ -11,7 +11,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import host_packages
-import invoke
 import pytest
 from command_lines import COMMANDS
 
@@ -122,11 +121,6 @@ def test_it_does_not_wait_for_a_docker_that_hangs(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(values, "_SOURCE_TIMEOUT_SECONDS", 0.01)
     assert complete("down --name ") == "words"
     responds.set()
-
-
-def test_a_users_task_is_left_to_invoke() -> None:
-    tasks = {**COMMANDS, "deploy": invoke.Task(lambda _: None)}
-    assert candidates.respond_to_invoke("invoke up deploy --", tasks) is None
 
 
 def press_tab(shell_name: str, program: str, lines: list[str]) -> list[str]:

@@ -8,10 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import invoke
 import pytest
 from invoke.collection import Collection
-from invoke.config import Config
 from invoke.context import Context
 
 from kubedrill.cli import catalogue, tasks
@@ -23,7 +21,7 @@ from kubedrill.cli.declaration import (
     HelpGroup,
     InvalidDeclaration,
 )
-from kubedrill.cli.task import UNNAMED, CommandTask, MayNameNode, MustName, task
+from kubedrill.cli.task import UNNAMED, CommandTask, MayNameNode, task
 
 COMMANDS = dict(Collection.from_module(tasks).tasks)
 COMPLETE: dict[str, Any] = {
@@ -157,12 +155,3 @@ def test_two_commands_of_one_name_are_refused(package: Path) -> None:
     (package / "second.py").write_text(MODULE)
     with pytest.raises(InvalidDeclaration, match="'greet' is declared twice"):
         catalogue.collect(package.name, [str(package)])
-
-
-def test_a_users_task_of_a_released_class_obeys_dry(capsys: pytest.CaptureFixture[str]) -> None:
-    @invoke.task(klass=MustName)
-    def deploy_shop(_: Context, version: str) -> None:
-        pytest.fail("a dry run changed something")
-
-    deploy_shop(Context(Config(overrides={"run": {"dry": True}})), "2")
-    assert capsys.readouterr().out.endswith("this would run deploy-shop\n")

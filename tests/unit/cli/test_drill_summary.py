@@ -12,16 +12,15 @@ from pathlib import Path
 
 import pytest
 from _pytest.pytester import SysModulesSnapshot
+from drill_child import run_drills
 
 from kubedrill.cli import drill_summary
 from kubedrill.cli import invoke as tasking
-from kubedrill.cli.commands import drills as drill_commands
 from kubedrill.cli.drill_runs import child
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import pool, runner
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result, TerminalExit
-from kubedrill.terminal.console import Console
 
 pytest_plugins = ["pytester"]
 
@@ -103,9 +102,7 @@ def scenario(
         write(pytester.path, more, titles)
         status: object = 0
         try:
-            tasking.handle_errors(drill_commands.scenario)(
-                Console(), list(titles), everything=False, name="", flags={}
-            )
+            tasking.handle_errors(run_drills, gives_verdict=True)(*titles)
         except SystemExit as ended:
             status = ended.code
         printed = capsys.readouterr()
@@ -179,7 +176,7 @@ def test_a_bug_of_a_drill_is_told_with_its_line(
 
 def test_ctrl_c_says_what_ran_and_what_did_not(scenario: Scenario) -> None:
     result = scenario(a="passed", b="ctrl-c", c="passed")
-    assert result.status == 2
+    assert result.status == 128 + signal.SIGINT
     assert result.stdout.splitlines()[-5:] == [
         "",
         "a  passed         12 s  why a; report: /runs/a/index.html",

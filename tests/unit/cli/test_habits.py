@@ -96,7 +96,6 @@ def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) 
         ),
         ("cluster create shop", "up", {"name": "shop"}),
         ("cluster create test", "up", {"name": "test"}),
-        ("up -o json", "up", {"config": "json"}),
         ("stop shop", "stop", {"name": "shop"}),
         ("ssh -n worker-1", "shell", {"node": "worker-1"}),
         ("ssh", "shell", {"node": "control-plane-1"}),

@@ -71,7 +71,7 @@ def test_dry_runs_only_what_reads(
     [
         ("--dry down", "remove cluster 'lab' with"),
         ("-R down --name shop", "remove cluster 'shop' with"),
-        ("down -aR", "remove all clusters"),
+        ("down --all -R", "remove all clusters"),
         ("stop down --dry", "stop cluster 'lab'"),
         ("remove-node --dry --node worker-2", "drain node worker-2"),
         ("remove-node worker-2 -R", "drain node worker-2"),
@@ -111,7 +111,7 @@ def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> 
         *(
             "up --name x -h",
             "up --name -h",
-            "up -eh",
+            "up -Rh",
             "remove-node -h worker-2",
             "exec worker-1 -h",
             "down up -h",
@@ -170,7 +170,7 @@ def test_a_question_runs_no_command(typed: str, ran: Ran) -> None:
 def test_lines_that_keep_working(ran: Ran, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(default_cluster, "list_existing", lambda: ["lab"])
     (file := tmp_path / "invoke.yaml").write_text("run: {pty: true}\n")
-    assert status_of("-f", str(file), "-e", "down", "up", "-enshop", "-w3") == 0
+    assert status_of("-f", str(file), "-e", "down", "up", "--keep", "-nshop", "--workers=3") == 0
     (first, _), (_, flags) = ran
     assert (first, flags["name"], flags["keep"], flags["workers"]) == ("down", "shop", True, "3")
     assert flags["show_commands"]

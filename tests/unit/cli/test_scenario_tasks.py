@@ -13,16 +13,16 @@ from types import ModuleType
 from typing import Any
 
 import pytest
+from drill_child import run_drills
 from invoke.collection import Collection
 from invoke.context import Context
 from invoke.program import Program
 
 from kubedrill.cli import invoke, main
-from kubedrill.cli.commands import drills, scenario
+from kubedrill.cli.commands import scenario
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import paths
-from kubedrill.terminal.console import Console
 
 
 @pytest.fixture(scope="module")
@@ -63,7 +63,7 @@ class TestDrills:
             ),
             (["--all", "--fresh"], [], True, "", {"fresh": True}),
             (
-                ["a", "--name", "mine", "--from-checkpoint", "clean", "-f"],
+                ["a", "--name", "mine", "--from-checkpoint", "clean", "--fresh"],
                 ["a"],
                 False,
                 "mine",
@@ -80,7 +80,7 @@ class TestDrills:
             (["--keep", "a", "--name", "mine", "b"], ["a", "b"], False, "mine", {"keep": True}),
             (["upgrade", "status"], ["upgrade", "status"], False, "", {}),
             (["--fresh", "upgrade"], ["upgrade"], False, "", {"fresh": True}),
-            (["-kn", "mine", "a"], ["a"], False, "mine", {"keep": True}),
+            (["-vn", "mine", "a"], ["a"], False, "mine", {"verbose": True}),
             ([], [], False, "", {}),
         ],
     )
@@ -208,7 +208,7 @@ def test_flags_for_other_clusters_need_the_name_of_one(
 
 def test_a_new_cluster_is_not_the_named_one() -> None:
     with pytest.raises(InvalidSpec, match="would break the existing cluster 'mine'"):
-        drills.scenario(Console(), ["hello"], everything=False, name="mine", flags={"fresh": True})
+        run_drills("hello", cluster="mine", fresh=True)
 
 
 @pytest.mark.parametrize(

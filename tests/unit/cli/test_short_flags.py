@@ -1,4 +1,4 @@
-"""Short flags come from one table, and the help shows only the familiar ones."""
+"""Short flags come from one table, and the help shows them."""
 
 from __future__ import annotations
 
@@ -9,11 +9,9 @@ from typing import Any
 import invoke
 import pytest
 from command_lines import COMMANDS, Ran, record_commands, status_of
-from invoke.context import Context
 
 from kubedrill.cli import default_cluster, short_flags
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.task import MustName
 
 Capture = pytest.CaptureFixture[str]
 
@@ -53,25 +51,16 @@ def test_a_new_flag_takes_no_letter(command: str, monkeypatch: pytest.MonkeyPatc
     assert letters_of(COMMANDS[command]) == short_flags.LETTERS[command]
 
 
-@pytest.mark.parametrize("options", [{}, {"klass": MustName}])
-def test_a_users_task_has_the_letters_of_invoke(options: dict[str, Any]) -> None:
-    @invoke.task(**options)
-    def up(_: Context, zone: str, cheap: bool = False) -> None:
-        """Start the shop."""
-
-    assert letters_of(up) == {"z": "zone", "c": "cheap"}
-
-
 @pytest.mark.parametrize(
     ("command", "shown"),
     [
         ("scenario", ["-n, --name", "-v, --verbose"]),
         ("checkup", ["-f, --filename", "-o, --format"]),
-        ("rehearse", ["-f, --filename"]),
+        ("rehearse", ["-f, --filename", "-o, --out"]),
         ("exec", []),
     ],
 )
-def test_the_help_shows_only_familiar_letters(command: str, shown: list[str]) -> None:
+def test_the_help_shows_the_letters(command: str, shown: list[str]) -> None:
     task = COMMANDS[command]
     text = help_texts.describe_command(command, task, task.get_arguments())
     assert re.findall(r"-\w, --[-\w]+", text) == shown
@@ -81,9 +70,6 @@ def test_the_help_shows_only_familiar_letters(command: str, shown: list[str]) ->
     ("line", "flags"),
     [
         ("scenario hello -o json", {"json": True, "slow": False, "drill": ["hello"]}),
-        ("scenario -ko json hello", {"json": True, "slow": False, "keep": True}),
-        ("scenario -o hello", {"json": False, "slow": True, "drill": ["hello"]}),
-        ("scenario --all -o", {"json": False, "slow": True}),
         ("measure -o json", {"json": False, "host": "json"}),
         ("measure -o shop.example", {"json": False, "host": "shop.example"}),
         ("rehearse -o json", {"json": False, "out": "json"}),
@@ -133,3 +119,15 @@ def test_a_cluster_in_place_of_a_node_is_refused(
 def test_n_still_names_a_node(node: str, ran: Ran) -> None:
     assert status_of(f"exec -n {node} true") == 0
     assert ran[0][1]["node"] == node
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["prune -d", "up -w 3", "up -e", "checkpoint -l", "setup -p", "down -a", "checkup -n shop"],
+)
+def test_another_letter_is_refused_even_if_invoke_has_it(
+    line: str, ran: Ran, capsys: Capture
+) -> None:
+    command, letter, *_ = line.split()
+    assert (status_of(line), ran) == (2, [])
+    assert f"{command} has no flag {letter}" in capsys.readouterr().err

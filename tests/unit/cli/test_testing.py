@@ -119,12 +119,6 @@ def test_an_environment_without_xdist_is_told_how_to_get_it(
     assert "pip install" in str(caught.value)
 
 
-def test_older_programs_find_it_in_its_old_module() -> None:
-    from kubedrill.cli.commands.host import test
-
-    assert test is testing.test
-
-
 def test_those_in_an_emulated_host_run_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     ran: list[list[str]] = []
     monkeypatch.setattr(shell, "interactive", lambda argv: ran.append(argv) or 1)

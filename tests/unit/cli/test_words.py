@@ -89,13 +89,13 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
         # In quotes: a line for bash, and flags of the task may follow.
         (["worker-1", "df -h | tail -n 1"], "lab", "df -h | tail -n 1"),
         (["worker-1", "echo $HOME; ls", "--name", "other"], "other", "echo $HOME; ls"),
-        (["worker-1", "echo $HOME", "-a", "other"], "other", "echo $HOME"),
+        (["worker-1", "echo $HOME", "--name=other"], "other", "echo $HOME"),
         (["worker-1", "--", "echo $HOME"], "lab", "echo $HOME"),
         (["worker-1", "hostname"], "lab", "hostname"),
         (["worker-1", "hostname", "--name", "other"], "other", "hostname"),
         (["worker-1", "hostname", "--name=other"], "other", "hostname"),
         (["--command", "ls -l", "--node", "worker-1"], "lab", "ls -l"),
-        (["-c", "ls -l", "worker-1"], "lab", "ls -l"),
+        (["--command", "ls -l", "worker-1"], "lab", "ls -l"),
     ],
     ids=str,
 )
@@ -111,7 +111,7 @@ def test_the_rest_of_the_line_is_the_command(
     [
         (["shell", "worker-2", "--name", "x"], [("open_shell", "x", "worker-2")]),
         (["shell", "--name", "x", "worker-2"], [("open_shell", "x", "worker-2")]),
-        (["remove-node", "worker-2", "-a", "x"], [("remove_node", "worker-2", "x")]),
+        (["remove-node", "worker-2", "--name", "x"], [("remove_node", "worker-2", "x")]),
         (["load", "--registry", "app:1", "--name=x"], [("load", "x", "app:1")]),
         (["load", "status"], [("load", "lab", "status")]),
         (["load", "-"], [("load", "lab", "-")]),

@@ -7,17 +7,17 @@ from typing import cast
 
 import pytest
 import whole_world
-from drill_child import FakeChild
+from drill_child import FakeChild, run_drills
 from fake_host import attach_in
 from fake_node import Stored
 from whole_world import World, whole_as_of
 
-from kubedrill.cli.commands import drills, operations
+from kubedrill.cli.commands import operations
 from kubedrill.clusters import checkpoints, down
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.providers import metadata, record
+from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec, Provider
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.pool import Pool
@@ -190,7 +190,9 @@ class TestDrillsFromACheckpoint:
         assert world.happened("put back") == [("put back", "lab")] * 2
 
     def test_it_fits_as_it_was_then(self, world: World) -> None:
-        metadata.record(world.provider, whole_world.SPEC.model_copy(update={"workers": 1}))
+        smaller = whole_world.SPEC.model_copy(update={"workers": 1})
+        stored = record.stored(world.provider, "lab")
+        record.change(world.provider, "lab", {**stored, record.SPEC: smaller.to_json()})
         assert Pool(name="lab", checkpoint="clean").cluster(DRILL).spec.workers == 2
 
     def test_nobody_else_changes_it_meanwhile_and_the_drill_may_then(
@@ -230,13 +232,9 @@ class TestDrillsFromACheckpoint:
     ) -> None:
         child = FakeChild(monkeypatch)
         with pytest.raises(KubedrillError, match=why):
-            drills.scenario(
-                Console(), ["hello"], everything=False, name=name, flags={}, checkpoint=checkpoint
-            )
+            run_drills("hello", cluster=name, checkpoint=checkpoint)
         assert child.requests == []
-        drills.scenario(
-            Console(), ["hello"], everything=False, name="lab", flags={}, checkpoint="clean"
-        )
+        run_drills("hello", cluster="lab", checkpoint="clean")
         assert [(request.cluster, request.checkpoint) for request in child.requests] == [
             ("lab", "clean")
         ]

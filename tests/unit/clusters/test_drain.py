@@ -10,8 +10,9 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from upgrade_world import budget, pod
 
+from kubedrill.application.budgets import Budget
 from kubedrill.clusters.membership import drain
-from kubedrill.clusters.membership.drain import Budget, select_blocked_pods
+from kubedrill.clusters.membership.drain import select_blocked_pods
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system.shell import Result

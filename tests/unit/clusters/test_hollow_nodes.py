@@ -14,9 +14,10 @@ import pytest
 import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
+from faulty_world import read_back
 
 from kubedrill.clusters.add_ons import hollow_nodes, hollow_parts
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, from_data, to_data
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.node.hollow_nodes import SilenceHollowNodes
 from kubedrill.host.cpu import Stopwatch
 from kubedrill.kube.client import PodSnapshot
@@ -227,7 +228,7 @@ class TestFault:
         assert broken.node == mended.node == ANY_CONTROL_PLANE
         assert broken.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}-"
         assert mended.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}=runs"
-        assert from_data(to_data(mended)) == mended
+        assert read_back(mended) == mended
 
 
 def pod(name: str, node: str, *, ready: bool = True, deleting: bool = False) -> PodSnapshot:
@@ -307,6 +308,7 @@ class Dying:
             "command",
             "require",
             "fact",
+            "omit",
             "verify",
             "require_downtime",
             "require_writes",

@@ -4,7 +4,6 @@ and that a drill leaves nothing of them.
 
 from __future__ import annotations
 
-import json
 import tomllib
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
+from faulty_world import read_back
 
 from kubedrill.clusters.add_ons import services
 from kubedrill.clusters.cluster import Cluster
@@ -21,7 +21,7 @@ from kubedrill.clusters.container_images import registry
 from kubedrill.clusters.container_images.registry import Registry
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
-from kubedrill.faults.model import Command, Plan, from_data, to_data
+from kubedrill.faults.model import Command, Plan
 from kubedrill.faults.temporary import VisitingRegistry
 from kubedrill.images.formats import oci, push
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec, Role
@@ -355,7 +355,7 @@ class TestVisitingRegistry:
 
     def test_it_can_be_written_to_disk(self, plan: Plan) -> None:
         for action in (*plan.undo, *plan.healed, *plan.before):
-            assert from_data(json.loads(json.dumps(to_data(action)))) == action
+            assert read_back(action) == action
 
     @pytest.mark.parametrize(
         ("names", "source"), [(("a b",), "x.y"), (("a",), "x;y"), (("../a",), "x.y")]

@@ -14,7 +14,7 @@ from fake_kubernetes import ADMIN, FakeApi
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.bootstrap.repair.existing import find_existing
+from kubedrill.bootstrap.repair.existing import examine
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import by_hand, questions
 from kubedrill.faults.undo.journal import Journal
@@ -96,5 +96,5 @@ def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch)
     assert world.provider.node("lab-control-plane-2").text(
         "/etc/kubernetes/patches/corednsdeployment+strategic.yaml"
     )
-    fresh, existing = find_existing(world.provider, spec, world.console)
-    assert (fresh, len(existing)) == (False, 5)
+    found = examine(world.provider, spec, lambda _: None)
+    assert (found.is_new, len(found.joined)) == (False, 5)

@@ -13,6 +13,7 @@ import loading
 import pytest
 import yaml
 from fake_provider import FakeProvider
+from faulty_world import read_back
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.control_plane.certificates import (
@@ -21,7 +22,7 @@ from kubedrill.faults.control_plane.certificates import (
     RenewCertificates,
     ShortKubeletCertificate,
 )
-from kubedrill.faults.model import Command, Fault, Plan, from_data, to_data
+from kubedrill.faults.model import Command, Fault, Plan
 from kubedrill.system import shell
 
 MARK = "0badcafe"
@@ -48,7 +49,7 @@ def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(
     assert made.undo
     assert made.healed
     for action in (*made.inject, *made.undo, *made.healed, *made.before):
-        assert from_data(json.loads(json.dumps(to_data(action)))) == action
+        assert read_back(action) == action
 
 
 class Node:

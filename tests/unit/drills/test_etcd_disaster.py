@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import loading
 import pytest
 from etcd_node import ALONE, JOINS, ONE, THREE, TWO, Node, listed, peers
 from fake_provider import FakeProvider
+from faulty_world import read_back
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.control_plane.etcd import (
@@ -19,7 +19,7 @@ from kubedrill.faults.control_plane.etcd import (
     renewed,
     restore,
 )
-from kubedrill.faults.model import ANY_MEMBER, Fault, Plan, from_data, parse_actions, to_data
+from kubedrill.faults.model import ANY_MEMBER, Fault, Plan, parse_actions
 from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"
@@ -51,7 +51,7 @@ def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(
     assert made.undo
     assert made.healed
     for action in (*made.inject, *made.undo, *made.healed, *made.before):
-        assert from_data(json.loads(json.dumps(to_data(action)))) == action
+        assert read_back(action) == action
 
 
 class TestRejoin:
@@ -298,9 +298,3 @@ class TestRestore:
             < script.index("rm -rf /var/lib/etcd/member")
             < script.index("kill -KILL")
         )
-
-
-def test_the_members_in_a_manifest() -> None:
-    # kubeadm names a member that has not started by its ID.
-    assert loading.drill("etcd_disaster").members_in(JOINS) == {ONE, "77", THREE}
-    assert loading.drill("etcd_disaster").members_in(ALONE) == {THREE}

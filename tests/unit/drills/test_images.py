@@ -14,8 +14,9 @@ import pytest
 from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
+from faulty_world import read_back
 
-from kubedrill.faults.model import Command, Plan, from_data, to_data
+from kubedrill.faults.model import Command, Plan
 from kubedrill.faults.temporary import VisitingImage
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -258,7 +259,7 @@ class TestVisitingImage:
 
     def test_it_can_be_written_to_disk(self, plan: Plan) -> None:
         for action in (*plan.undo, *plan.healed, *plan.before):
-            assert from_data(json.loads(json.dumps(to_data(action)))) == action
+            assert read_back(action) == action
 
     @pytest.mark.parametrize("image", ["hello", "hello:2", "a/b:1; rm -rf /", "a/b", "a/b:$(x)"])
     def test_names_end_up_in_command_lines(self, image: str) -> None:

@@ -1,4 +1,4 @@
-"""A fault of a user's own, in the form of today's manual and in that of earlier versions."""
+"""A fault of a user's own, with `plan` or with `plans`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ world = faulty_world.world  # a fixture
 
 @dataclass(frozen=True)
 class Freeze(OnNode):
-    """Today's form."""
+    """With `plan`."""
 
     name = Text("freeze {self.process}")
     process: str
@@ -32,8 +32,8 @@ class Freeze(OnNode):
 
 
 @dataclass(frozen=True)
-class OldFreeze(OnNode):
-    """The form of the manual at 7ed199e, word for word."""
+class FreezeByPlans(OnNode):
+    """With `plans`."""
 
     name: ClassVar[str] = "freeze"
     process: str
@@ -57,7 +57,7 @@ class OldFreeze(OnNode):
 
 @dataclass(frozen=True)
 class Quiet(OnNode):
-    """Without a text of its own, as earlier versions allowed."""
+    """Without a text of its own."""
 
     name: ClassVar[str] = "quiet"
     text: str
@@ -68,7 +68,7 @@ class Quiet(OnNode):
 
 
 @pytest.mark.parametrize(
-    "fault", [Freeze("worker-1", "kube-proxy"), OldFreeze("worker-1", "kube-proxy")]
+    "fault", [Freeze("worker-1", "kube-proxy"), FreezeByPlans("worker-1", "kube-proxy")]
 )
 def test_both_forms_do_the_same(world: World, fault: Fault) -> None:
     broken_while(world, fault, lambda: None)

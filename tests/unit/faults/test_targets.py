@@ -87,28 +87,6 @@ class TestTargets:
         with pytest.raises(targets.NoTarget):
             targets.lease_holder(world.cluster, "kube-scheduler")
 
-    def test_node_of_pod(self, world: World) -> None:
-        def pod(name: str, node: str, ready: str, **more: str) -> dict[str, object]:
-            conditions = [{"type": "Ready", "status": ready}]
-            return {
-                "metadata": {"name": name, **more},
-                "spec": {"nodeName": node},
-                "status": {"conditions": conditions},
-            }
-
-        pods = [
-            pod("d", "lab-worker-2", "True"),
-            pod("c", "lab-worker-1", "True"),
-            pod("b", "lab-worker-2", "False"),
-            pod("a", "lab-worker-2", "True", deletionTimestamp="now"),
-            {"metadata": {"name": "0"}, "spec": {}, "status": {}},
-        ]
-        self.answers(world, "get pods", Result(0, json.dumps({"items": pods}), ""))
-        assert targets.node_of_pod(world.cluster, "app=x").node == "lab-worker-1"
-        self.answers(world, "get pods", Result(0, '{"items": []}', ""))
-        with pytest.raises(targets.NoTarget, match="app=x"):
-            targets.node_of_pod(world.cluster, "app=x")
-
     def test_behind_the_balancer(self, world: World) -> None:
         def row(
             server: str, status: str, backend: str = "control-planes", weight: str = "1"

@@ -27,14 +27,22 @@ GATEWAYS = ["172.17.0.1", "172.28.0.1"]
         ({}, GATEWAYS, ["172.17.0.5"], "docker", "docker"),  # docker:dind beside the job
         ({}, GATEWAYS, ["127.0.0.1", "localhost", "172.17.0.1"], "localhost", ""),
         ({}, [], ["127.0.0.1"], "", ""),
-        ({"KernelVersion": "6.12.5-linuxkit"}, GATEWAYS, ["127.0.0.1"], "", ""),
-        ({"OperatingSystem": "Docker Desktop"}, GATEWAYS, ["127.0.0.1"], "", ""),
+        ({"KernelVersion": "6.12.5-linuxkit"}, GATEWAYS, ["127.0.0.1"], "", "a VM"),
+        ({"OperatingSystem": "Docker Desktop"}, GATEWAYS, ["127.0.0.1"], "", "a VM"),
     ],
 )
 def test_where_the_api_is_published(
     info: dict[str, Any], gateways: list[str], own: list[str], host: str, away: str
 ) -> None:
-    why = docker_check.elsewhere(info, gateways, mine=own.__contains__, host=host)
+    why = docker_check.locate(
+        info,
+        gateways,
+        mine=own.__contains__,
+        host=host,
+        router=lambda: "172.17.0.1",
+        contained=lambda: "172.17.0.5" in own,
+        served_here=lambda: True,
+    ).why
     assert away in why
     assert bool(away) == bool(why)
 

@@ -174,4 +174,4 @@ def test_apt_is_asked_in_a_language_that_is_understood(
     apt.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setenv("LC_ALL", "de_DE.UTF-8")
-    assert go_toolchain.candidates() == {"golang-go": (1, 24, 0)}
+    assert go_toolchain.offered(["golang-go"]) == {"golang-go": (1, 24, 0)}

@@ -33,7 +33,6 @@ READY = Machine(
     go=GO,
     inotify=setup.RECOMMENDED_INOTIFY,
 )
-NEED = (1, 26, 6)
 
 
 @pytest.mark.parametrize(
@@ -55,7 +54,7 @@ NEED = (1, 26, 6)
     ],
 )
 def test_plan(machine: Machine, kinds: list[str]) -> None:
-    assert [step.kind for step in setup.plan(machine, NEED)] == kinds
+    assert [step.kind for step in setup.plan(machine)] == kinds
 
 
 def test_the_bridge_filter_is_loaded_as_for_nodes() -> None:

@@ -31,9 +31,9 @@ def converted(
     if isinstance(source, bytes):
         file.write_bytes(source)
     (tmp_path / "work").mkdir(exist_ok=True)
-    names = archives.convert(file, tmp_path / "work/target.tar", "linux/amd64", name)
+    names = archives.convert_with_digests(file, tmp_path / "work/target.tar", "linux/amd64", name)
     images = saved.read(tmp_path / "work/target.tar")
-    assert tuple(images) == names
+    assert tuple(images) == tuple(names)
     assert [path.name for path in (tmp_path / "work").iterdir()] == ["target.tar"]
     return images
 

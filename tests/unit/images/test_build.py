@@ -18,7 +18,7 @@ from kubedrill.images import build
 from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs
-from kubedrill.images.selection import choices
+from kubedrill.images.selection import choices, sources
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -326,6 +326,10 @@ class TestTask:
 
 
 def test_a_node_image_alone_compiles_no_kubernetes(machine: Machine) -> None:
-    assert node_image.ensure(machine.engine, SUITE, GO, print) == node_image.name(SUITE, GO)
+    minor = versions.newest_minor()
+    usual = sources.choose_usual_parts(sources.MODULES, minor, SUITE)
+    listed = tuple(part for part in usual if part.name in (*node_image.BINARIES, node_image.CNI))
+    builder = Builder(machine.engine, minor, SUITE, listed, frozenset(), print, GO)
+    assert builder.node_image() == node_image.name(SUITE, GO)
     compiled = {one.removeprefix("compiled ") for one in machine.got if one.startswith("compiled ")}
     assert compiled == {"containerd", "runc", "cri-tools", "cni-plugins", "entrance"}

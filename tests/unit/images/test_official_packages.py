@@ -13,13 +13,15 @@ from pathlib import Path
 from typing import IO, Any, cast
 
 import pytest
+from packages_builder import make_builder
 
 from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed
+from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.essentials import policies_image
-from kubedrill.images.prebuilt import official_downloads, official_packages
+from kubedrill.images.prebuilt import official_downloads
 from kubedrill.providers.files import tar_of, unpack
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
@@ -175,8 +177,8 @@ def source(
     kubernetes: str = "1.37",
     compiler: str | None = GO,
     say: Callable[[str], None] = lambda _: None,
-) -> official_packages.Packages:
-    return official_packages.Packages(engine, kubernetes, SUITE, compiler, frozenset(), say)  # type: ignore[arg-type]
+) -> Builder:
+    return make_builder(engine, kubernetes, SUITE, compiler, frozenset(), say)  # type: ignore[arg-type]
 
 
 def test_node_image() -> None:

@@ -70,7 +70,7 @@ def test_reachable(
     monkeypatch.setenv(official_downloads.MIRROR, mirror)
     assert official_packages.unreachable() == missing
     assert official_packages.reachable() is not bool(missing)
-    assert sorted(asked) == sorted(2 * official_packages.sites())
+    assert sorted(asked) == sorted(2 * official_downloads.sites())
 
 
 def test_all_sites_are_asked_at_the_same_time(monkeypatch: pytest.MonkeyPatch) -> None:

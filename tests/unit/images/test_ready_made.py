@@ -17,6 +17,7 @@ import official_sites
 import pytest
 from tars import tar_of_texts
 
+from kubedrill.config import parts
 from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed
 from kubedrill.images.prebuilt import conda_client, conda_forge, debian_programs
@@ -90,7 +91,7 @@ class TestChannel:
         assert conda_forge.known() == before
         assert releases.find_conda_forge_version("1.34") == "1.34.3"
         with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.2, or does not respond"):
-            conda_forge.programs("1.33.2", print)
+            conda_forge.binaries(parts.KUBERNETES, "1.33.2", print)
 
     def test_arm64_has_no_kubernetes_and_the_channel_is_not_asked(
         self, monkeypatch: pytest.MonkeyPatch

@@ -14,7 +14,6 @@ from itertools import pairwise
 import pytest
 from seeds import seeds
 
-from kubedrill._compat.availability import error_share, judgeable
 from kubedrill.judge import outages, writes
 from kubedrill.judge.writes import Write, WritesCheck
 from kubedrill.probes.http import Link, SocketAddress, Unanswered
@@ -162,13 +161,13 @@ def test_figures_of_a_fault() -> None:
     assert found.latency["after"]["p50"] == pytest.approx(0.02)
     assert found.stalled == pytest.approx(0.6)
     assert found.overhead == 0.03
-    assert error_share(found) == pytest.approx(2 / 15)
+    assert found.bad == 2
 
 
 def test_figures_of_nothing() -> None:
     found = outages.compute_figures(LANE, [], [(1, 2)], 10)
     assert found == ProbeFigures("api-read", 0, 0, 0, 0, 0, (), until=10, interval=0.1)
-    assert error_share(found) == 0
+    assert found.bad == 0
 
 
 def test_a_sampler_that_dies_is_stalled_until_the_end_of_the_run() -> None:
@@ -237,13 +236,6 @@ def test_together(one: tuple[Window, ...], other: tuple[Window, ...], length: fl
         == outages.measure_longest_overlap(other, one)
         == length
     )
-
-
-def test_a_function_that_only_older_programs_call() -> None:
-    figures = ProbeFigures("api-read", 100, 0, 0, 0, 0, (), overhead=0.05)
-    assert judgeable(figures, LANE, 10, 0.5, 0.1)[0]
-    assert not judgeable(figures, LANE, 101, 0.5, 0.1)[0]
-    assert not judgeable(figures, LANE, 10, 0.5, 0.01)[0]
 
 
 def write(

@@ -6,9 +6,9 @@ import random
 from dataclasses import replace
 
 import pytest
+from drill_limits import require_downtime
 from seeds import seeds
 
-from kubedrill._compat import judging
 from kubedrill.judge import outages
 from kubedrill.results.run import Gap, ProbeInfo, Sample
 
@@ -105,9 +105,10 @@ def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
     gone = dice.uniform(5, 20)
     back = gone + dice.uniform(1.1, 8)
     history = sampled(dice, interval, gone, back, way)
-    found = outages.compute_figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
+    lane = replace(LANE, interval=interval)
+    found = outages.compute_figures(lane, history, [(gone, back)], 30)
     for limit in (1, 2, 3, 5, 8):
-        state = judging.gap("API", found, limit, None).state
+        state = require_downtime(lane, history, limit, until=30).state
         assert state != ("met" if back - gone > limit else "not met"), (
             limit,
             back - gone,
@@ -121,6 +122,5 @@ def test_a_sampler_in_time_leaves_nothing_undecided(length: float) -> None:
         sample(n / 10, n / 10 + 0.004, "failed" if 50 <= n < 50 + 10 * length else "ok")
         for n in range(200)
     ]
-    found = outages.compute_figures(LANE, history, [(5, 5 + length)], 20)
-    states = [judging.gap("API", found, limit, None).state for limit in (1, 2, 3, 5, 8)]
+    states = [require_downtime(LANE, history, limit, until=20).state for limit in (1, 2, 3, 5, 8)]
     assert states == ["met" if length < limit else "not met" for limit in (1, 2, 3, 5, 8)]

@@ -7,10 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from drill_limits import require
+from drill_limits import require, require_downtime
 from rehearsed import HIT, event, judge, requests
 
-from kubedrill._compat import judging
 from kubedrill.judge import outages, requirements
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.limits import FAILURES, LATENCY, RequestLimit
@@ -25,8 +24,7 @@ BUSY = "the host's CPU was 94% busy: too busy for a verdict on this"
 
 
 def gap(lane: ProbeInfo, samples: Sequence[Sample], limit: float, *part: Any) -> Requirement:
-    figures = outages.compute_figures(lane, samples, [(10, 50)], 60)
-    return judging.gap(lane.title, figures, limit, *(part or [None]))
+    return require_downtime(lane, samples, limit, *part, until=60)
 
 
 def run_of(

@@ -9,8 +9,8 @@ import tarfile
 
 import pytest
 import yaml
+from drill_limits import require_downtime
 
-from kubedrill._compat import judging
 from kubedrill.judge import outages
 from kubedrill.probes import in_pod
 from kubedrill.probes.manifest import NAMESPACE, READ_CONFIG_MAP, manifest
@@ -102,7 +102,8 @@ def test_lines_of_all_files_of_the_pod_and_of_no_other() -> None:
             member = tarfile.TarInfo(path)
             member.size = len(content)
             tar.addfile(member, io.BytesIO(content))
-    assert sorted(in_pod.log_lines(buffer.getvalue(), "asker")) == ["before\n", "now\n"]
+    logs = in_pod.process_logs(buffer.getvalue(), "asker", NAMESPACE)
+    assert sorted(line for lines in logs for line in lines) == ["before\n", "now\n"]
 
 
 def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
@@ -111,16 +112,11 @@ def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
     The Service may have been away for that time, or never.
     """
     asked = tuple(Sample(at, at + 0.01, "ok", "") for at in (0.0, 0.1, 1.0, 5.0, 5.1))
-    assert in_pod.while_off(asked, 0.1, [(1.2, 4.0)], 5.2) == asked
     found = outages.compute_figures(HTTP.probe_info, asked, [(1.2, 4.0)], 5.2)
     assert (found.failed, found.downtime) == (0, 0)
     assert found.at_most == pytest.approx(4.01)
-    assert [
-        one.state for one in (judging.gap("S", found, 3, None), judging.gap("S", found, 5, None))
-    ] == [
-        "undecided",
-        "met",
-    ]
+    required = [require_downtime(HTTP.probe_info, asked, limit, until=5.2) for limit in (3, 5)]
+    assert [one.state for one in required] == ["undecided", "met"]
 
 
 def test_each_process_of_a_pod_has_a_log_of_its_own() -> None:

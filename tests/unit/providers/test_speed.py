@@ -22,10 +22,10 @@ SLOW = kubeadm_config.NodeFacts(2, None, None, slow=17.0)
 
 @pytest.mark.parametrize(
     ("seconds", "expected"),
-    [(0.1, 1.0), (0.2, 1.0), (0.39, 1.0), (0.4, 2.0), (3.4, 17.0), (60, 30.0)],
+    [(0.1, 1.0), (0.2, 1.0), (0.79, 1.0), (0.8, 4.0), (3.4, 17.0), (60, 30.0)],
 )
 def test_the_factor(seconds: float, expected: float) -> None:
-    assert speed.factor(seconds) == expected
+    assert speed.processor_factor(str(seconds), "a node") == expected
 
 
 @pytest.mark.parametrize(
@@ -57,8 +57,8 @@ def test_a_slow_kubelet_takes_its_configuration(kubernetes: str, gated: bool) ->
     assert made["featureGates"] == ({"KubeletCrashLoopBackOffMax": True} if gated else {})
 
 
-def test_the_work_tells_milliseconds() -> None:
-    assert 10 < int(run(["sh", "-c", speed.WORK], timeout=60).stdout) < 60_000
+def test_the_shell_loop_prints_its_seconds() -> None:
+    assert 0.01 < float(run(["bash", "-c", speed.TIMED_SHELL_LOOP], timeout=60).stderr) < 60
 
 
 def measures(
@@ -73,14 +73,6 @@ def measures(
         return
     with pytest.raises(KubedrillError, match="cannot be measured"):
         measure(node)
-
-
-@pytest.mark.parametrize(
-    ("said", "expected"), [("3400\n", 17.0), ("10\n", 1.0), ("sh: date: not found\n", None)]
-)
-def test_a_node_is_measured(said: str, expected: float | None) -> None:
-    answers = [said, "9999\n" if said.strip().isdecimal() else said]
-    measures(speed.measure, lambda: Result(0, answers.pop(), ""), expected)
 
 
 @pytest.mark.parametrize(

@@ -234,9 +234,7 @@ def test_gaps_have_their_bounds_and_requirements_their_state() -> None:
     assert "no request was sent; an outage of up to 2.62 s is possible" in text
     badges = re.findall(r'class="badge (\w+)">([\w ]+)<', report.render(run, samples))
     assert badges == [*[("inconclusive", "undecided")] * 2, *[("passed", "met")] * 4]
-    assert report.figures.headline(run).startswith(
-        "longest outage 2.80 s, but it may have been 4.10 s"
-    )
+    assert "longest outage 2.80 s, but it may have been 4.10 s" in text
 
 
 def test_figures_of_older_versions_have_no_bounds() -> None:

@@ -136,9 +136,8 @@ def test_files_that_modules_name_are_there() -> None:
         "tasks.py",
     }
     for module in (ROOT / "kubedrill").rglob("*.py"):
-        if module.name != "_moved.py":
-            for named in re.findall(r"\w[\w/]*\.py\b", module.read_text()):
-                assert any(f"/{file}".endswith(f"/{named}") for file in here), f"{module}: {named}"
+        for named in re.findall(r"\w[\w/]*\.py\b", module.read_text()):
+            assert any(f"/{file}".endswith(f"/{named}") for file in here), f"{module}: {named}"
 
 
 def test_the_steps_of_up_have_the_names_of_the_code() -> None:

@@ -15,7 +15,6 @@ PACKAGE = paths.repository() / "kubedrill"
 NAMES_DOCKER = re.compile(r"\bDocker\b(?! Desktop| or Podman)|\bdocker [a-z]+ ")
 # Modules that speak of Docker itself: its daemon, contexts and files, or a peer that needs it.
 ABOUT_DOCKER = {
-    "_compat/clusters.py",
     "bench/kind/config.py",
     "cli/tasks/host.py",
     "clusters/container_images/shared_images.py",

@@ -44,11 +44,6 @@ def test_a_list_of_tasks_needs_nothing_of_what_they_do(heavy: str) -> None:
     assert heavy not in imported("tasks")
 
 
-def test_a_released_name_leads_to_no_higher_package() -> None:
-    there = imported("kubedrill.faults; kubedrill.faults.ManageAddOns; kubedrill.faults.SkewClock")
-    assert not there & {"kubedrill.api", "kubedrill.addons", "kubedrill.scenario"}
-
-
 def test_all_that_is_late_is_there() -> None:
     """Else a module that was renamed would be late for ever."""
     assert all(importlib.util.find_spec(module) for module in LATE)

@@ -10,7 +10,6 @@ from planning import estimates, plan, plugin, tables
 from planning.names import matches, shorten
 from planning.plan import Turn
 
-from kubedrill.cli.commands import testing
 from kubedrill.matrix import config
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
@@ -107,7 +106,10 @@ def assert_that_the_required_tests_surely_fit(turns: Sequence[Turn]) -> None:
     for drill in ("[ha-failover]", "[node-failure]", "[drain]", "it_fails["):
         assert any(drill in test for test in required[0].tests), drill
     assert required[1].name == "selfhosting-single"
-    assert {shorten(test) for test in testing.FIRST_DRILLS} <= set(required[0].tests)
+    assert (
+        shorten("cluster/drills/test_drills.py::test_the_drill_passes[ha-failover]")
+        in required[0].tests
+    )
 
 
 def test_the_paths_in_the_tables_exist() -> None:

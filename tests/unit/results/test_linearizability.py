@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill._compat import judging
 from kubedrill.errors import KubedrillError
 from kubedrill.judge import requirements
+from kubedrill.judge.saved import judge_history_again
 from kubedrill.results import linearizability, porcupine, run_files
 from kubedrill.results.linearizability import MISSING_VALUE, Judgement, Operation, summarize_numbers
 from kubedrill.results.run import Outcome, Requirement, Restored, Run
@@ -230,7 +230,7 @@ class TestRule:
             asked.append(put_back)
             return Judgement("not linearizable", "now", 5, 2)
 
-        again = judging.again(one, {}, {}, _never, judge)
+        again = judge_history_again(one, {}, _never, judge)
         assert (again.ok, again.measured, asked) == (False, "now", [restored])
 
 

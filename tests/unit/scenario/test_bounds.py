@@ -2,34 +2,40 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 import pytest
+from drill_limits import require_downtime, require_no_failure
 
-from kubedrill._compat import judging
 from kubedrill.judge import outages
+from kubedrill.judge.limits import IN_A_ROW
+from kubedrill.judge.load import HostLoad
 from kubedrill.judge.requirements import mark_undecided, never_together, within
+from kubedrill.judge.saved import SavedEvidence
 from kubedrill.judge.verdict import Ending, judge
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample
+from kubedrill.results.run import ProbeInfo, Requirement, Sample
 
-LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
+LANE = ProbeInfo("api-read", "API", 0.1, "read", "new")
 END = 30.0
+gap = partial(require_downtime, LANE, until=END)
+no_failure = partial(require_no_failure, LANE, until=END)
 
 
 def asked(
     *, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[float, float]] = ()
-) -> ProbeFigures:
+) -> list[Sample]:
     """A lane asked ten times a second for 30 s: nobody listens in `away`,
     and no question is put in `late`.
     """
     moments = [round(n / 10, 1) for n in range(int(END * 10))]
-    samples = [
+    return [
         Sample(at, at + 0.004, "failed" if any(start <= at < end for start, end in away) else "ok")
         for at in moments
         if not any(start < at < end for start, end in late)
     ]
-    return outages.compute_figures(LANE, samples, [(10, 20)], END)
 
 
 def judged(one: Requirement) -> tuple[str, str, object]:
@@ -41,7 +47,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
 
 
 @pytest.mark.parametrize(
-    ("figures", "at_most", "expected"),
+    ("samples", "at_most", "expected"),
     [
         pytest.param(asked(), 2, ("met", "longest outage 0.00 s", ""), id="never-away"),
         pytest.param(
@@ -91,7 +97,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest outage 1.50 s; but no request was sent for 3.9 s: "
+                "longest outage 1.50 s; but no request was sent for 4.0 s: "
                 "an outage may have gone unseen",
                 "busy",
             ),
@@ -127,7 +133,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             0,
             (
                 "undecided",
-                "longest outage 0.00 s; but no request was sent for 3.2 s: "
+                "longest outage 0.00 s; but no request was sent for 3.3 s: "
                 "an outage may have gone unseen",
                 "busy",
             ),
@@ -135,15 +141,16 @@ def judged(one: Requirement) -> tuple[str, str, object]:
         ),
     ],
 )
-def test_a_gap(figures: ProbeFigures, at_most: float, expected: tuple[str, str, object]) -> None:
-    requirement = judging.gap("API", figures, at_most, None)
+def test_a_gap(samples: list[Sample], at_most: float, expected: tuple[str, str, object]) -> None:
+    requirement = gap(samples, at_most)
+    figures = outages.compute_figures(LANE, samples, [], END)
     assert judged(requirement) == expected
     failed = f"; {figures.failed} of {figures.samples} requests failed"
     assert requirement.measured.endswith(failed) == bool(figures.failed)
 
 
 def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
-    one = judging.gap("API", asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
+    one = gap(asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
     assert (one.text, one.ok) == ("API: no outage longer than 3 s (while one is down)", True)
     assert one.measured == (
         "longest outage 1.00 s, at most 1.10 s; "
@@ -153,23 +160,22 @@ def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
 
 
 def test_no_failure() -> None:
-    assert judged(judging.no_failure("API", asked(late=[(12, 13.3)]))) == (
+    assert judged(no_failure(asked(late=[(12, 13.3)]))) == (
         "met",
         "0 of 288 (0.00%)",
         "",
     )
-    failed = replace(asked(away=[(3, 3.1)], late=[(12, 17)]), first_bad="3.0 s: timed out")
-    assert judged(judging.no_failure("API", failed)) == (
+    failed = asked(late=[(12, 17)])
+    failed[30] = Sample(3.0, 3.004, "failed", "timed out")
+    assert judged(no_failure(failed)) == (
         "not met",
         "1 of 251 (0.40%), the first at 3.0 s: timed out",
         "",
     )
-    state, measured, cause = judged(judging.no_failure("API", asked(late=[(12, 17)])))
+    state, measured, cause = judged(no_failure(asked(late=[(12, 17)])))
     assert (state, cause) == ("undecided", "busy")
-    assert measured.startswith("0 of 251 (0.00%); but no request was sent for 4.9 s")
-    assert judging.no_failure("API", asked(late=[(12, 17)]), unseen=5).ok, (
-        "slow nodes are asked less often"
-    )
+    assert measured.startswith("0 of 251 (0.00%); but no request was sent for 5.0 s")
+    assert no_failure(asked(late=[(12, 17)]), max_pause=5).ok, "slow nodes are asked less often"
 
 
 def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
@@ -177,16 +183,16 @@ def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     too.
     """
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
-    figures = outages.compute_figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
+    lane = replace(LANE, interval=1.0)
     said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
-    assert judged(judging.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
-    assert judging.gap("API", figures, 4, None).ok
+    assert judged(require_downtime(lane, samples, 2.5, until=END)) == ("undecided", said, "busy")
+    assert require_downtime(lane, samples, 4, until=END).ok
 
 
 def test_a_probe_that_died_is_no_busy_computer() -> None:
-    figures = asked(late=[(22, 30)])
-    assert judged(judging.gap("API", figures, 3, None))[::2] == ("undecided", "other")
-    assert judged(judging.no_failure("API", figures))[::2] == ("undecided", "other")
+    samples = asked(late=[(22, 30)])
+    assert judged(gap(samples, 3))[::2] == ("undecided", "other")
+    assert judged(no_failure(samples))[::2] == ("undecided", "other")
 
 
 @pytest.mark.parametrize(
@@ -223,7 +229,7 @@ class TestAPartOfTheRun:
     def test_which_gaps_count(
         self, away: list[tuple[float, float]], late: list[tuple[float, float]], state: str
     ) -> None:
-        assert judging.gap("API", asked(away=away, late=late), 3, (10.0, 20.0)).state == state
+        assert gap(asked(away=away, late=late), 3, (10.0, 20.0)).state == state
 
     def test_a_question_that_the_fault_caught_on_its_way(self) -> None:
         """It was put before the fault, and given up after it: the whole gap is the fault's."""
@@ -237,15 +243,16 @@ class TestAPartOfTheRun:
         ]
         figures = outages.compute_figures(LANE, samples, [(9.85, 20)], END)
         assert figures.windows[0][0] == 9.8
-        assert judging.gap("API", figures, 3, (9.85, 20.0)).state == "not met"
-        assert judging.gaps(figures, (9.85, 20.0), 3) == figures.windows
+        assert gap(samples, 3, (9.85, 20.0)).state == "not met"
+        (outage,) = outages.list_gaps_in_period(figures, (9.85, 20.0))
+        assert ((outage.start, outage.end),) == figures.windows
 
 
 def test_only_what_is_undecided_keeps_a_run_from_its_verdict() -> None:
-    met = judging.gap("API", asked(late=[(12, 13.3)]), 2, None)
-    unmet = judging.gap("API", asked(away=[(3, 9)]), 2, None)
-    late = judging.gap("API", asked(late=[(12, 17)]), 2, None)
-    close = judging.gap("API", asked(away=[(11, 13)]), 2, None)
+    met = gap(asked(late=[(12, 13.3)]), 2)
+    unmet = gap(asked(away=[(3, 9)]), 2)
+    late = gap(asked(late=[(12, 17)]), 2)
+    close = gap(asked(away=[(11, 13)]), 2)
     full = mark_undecided(unmet, "cores were full", "busy")
     slow = mark_undecided(unmet, "nodes are 17 times slower")
 
@@ -261,13 +268,11 @@ def test_only_what_is_undecided_keeps_a_run_from_its_verdict() -> None:
 
 def test_an_outage_from_before_is_not_overlooked_where_none_is_allowed() -> None:
     """Nothing of it began in this part, but every request in this part failed."""
-    figures = asked(away=[(9.9, 20.5)])
-    state, measured, cause = judged(judging.gap("API read", figures, 0, (10.0, 20.0)))
+    samples = asked(away=[(9.9, 20.5)])
+    state, measured, cause = judged(gap(samples, 0, (10.0, 20.0)))
     assert (state, cause) == ("undecided", "other")
     assert "an outage from before went on for 10.00 s" in measured
-    assert judged(judging.gap("API read", asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", (
-        "it ended soon"
-    )
+    assert judged(gap(asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", "it ended soon"
 
 
 @pytest.mark.parametrize(("interval", "state"), [(0.1, "not met"), (0.5, "undecided")])
@@ -278,26 +283,22 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
         Sample(n * interval, n * interval + 0.004, "failed" if 10 <= n * interval < 16 else "ok")
         for n in range(count)
     ]
-    figures = outages.compute_figures(replace(LANE, interval=interval), away, [(10, 20)], END)
-    assert judging.gap("Service", figures, 5, None).state == "not met"
-    one = judging.gap("Service", figures, 5, None, in_a_row=judging.IN_A_ROW)
+    lane = replace(LANE, interval=interval)
+    assert require_downtime(lane, away, 5, until=END).state == "not met"
+    one = require_downtime(lane, away, 5, until=END, in_a_row=IN_A_ROW)
     assert one.state == state
-    assert (
-        judging.again(
-            one, {"api-read": "Service"}, {"api-read": figures}, lambda _: None, lambda _: None
-        )
-        == one
-    )
+    figures = outages.compute_figures(lane, away, [(10, 20)], END)
+    saved = {lane.name: lane}, {lane.name: away}, {lane.name: figures}
+    evidence = SavedEvidence(*saved, HostLoad(), math.inf, lambda _: None, lambda _: None)
+    assert evidence.judge_again(one) == one
 
 
 def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     """The lane had ended before."""
     asked = [Sample(n / 10, n / 10, "ok") for n in range(100)]
-    found = outages.compute_figures(
-        ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30
-    )
-    assert judging.gap("API", found, 3, (2, 9)).state == "met"
-    late = judging.gap("API", found, 3, (12, 20))
+    lane = ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0)
+    assert require_downtime(lane, asked, 3, (2, 9), until=END).state == "met"
+    late = require_downtime(lane, asked, 3, (12, 20), until=END)
     assert (late.state, late.measured, late.excuse) == (
         "undecided",
         "unknown",

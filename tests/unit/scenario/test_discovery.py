@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from drill_child import FakeChild
+from drill_child import FakeChild, run_drills
 
 from kubedrill.cli.commands import drills
 from kubedrill.config import versions
@@ -64,10 +64,10 @@ class TestFolders:
         drills.list_drills(Console())
         assert re.search(r"our-own +1\+2, hollow 5, slow +Break ours.", capsys.readouterr().out)
         child = FakeChild(monkeypatch)
-        assert drills.scenario(Console(), ["our-own"], everything=False, name="", flags={}) == 0
+        assert run_drills("our-own") == 0
         assert tmp_path / "scenarios" in child.requests[0].directories
         with pytest.raises(InvalidSpec, match="no such drill"):
-            drills.scenario(Console(), ["our-on"], everything=False, name="", flags={})
+            run_drills("our-on")
 
     def test_a_copied_drill_replaces_ours(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

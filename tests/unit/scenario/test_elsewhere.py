@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from drill_child import FakeChild
+from drill_child import FakeChild, run_drills
 from remote_world import KUBECONFIG, FakeLogin, foreign
 
 from kubedrill.cli.commands import drills
@@ -66,10 +66,7 @@ def test_the_command_hands_the_cluster_to_its_child(
 ) -> None:
     child = FakeChild(monkeypatch)
     there = Elsewhere("shop", kubeconfig, pull_secret="key", stop_when="api 5s")
-    assert (
-        drills.scenario(Console(), ["hello"], everything=False, name="", flags={}, elsewhere=there)
-        == 0
-    )
+    assert run_drills("hello", elsewhere=there) == 0
     assert child.requests[0].elsewhere == there
     options = dict(word.split("=") for word in there.options())
     assert request.from_options(lambda name, _: options.get(name, "")).elsewhere == there
@@ -84,13 +81,8 @@ def test_mistakes_are_told_before_pytest_begins(
 ) -> None:
     FakeChild(monkeypatch)
     with pytest.raises(InvalidSpec):
-        drills.scenario(
-            Console(),
-            names,
-            everything=False,
-            name=name,
-            flags={},
-            elsewhere=Elsewhere("shop", kubeconfig, stop_when=stop_when),
+        run_drills(
+            *names, cluster=name, elsewhere=Elsewhere("shop", kubeconfig, stop_when=stop_when)
         )
 
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from kubedrill._compat.judging import busy, verdict
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.verdict import Ending, Inconclusive, Judged, judge
 from kubedrill.results.run import Requirement
@@ -88,24 +87,18 @@ def test_the_host_is_the_cause_only_if_it_explains_all_that_is_undecided(
 
 
 def test_an_ending_keeps_the_excuse_of_its_error() -> None:
-    error = Inconclusive("no pod", busy("cores were full"))
+    error = Inconclusive("no pod", Excuse("cores were full", "busy"))
     expected = Ending("no pod (cores were full)", untrustworthy=True, late=True, cause="busy")
     assert Ending.of(error, late=True) == expected
     assert Ending.of(Inconclusive("no pod")) == Ending("no pod", untrustworthy=True, cause="other")
 
 
-def test_cores_that_were_not_busy_are_no_excuse() -> None:
-    assert busy("") is None
-    assert busy("cores were full") == Excuse("cores were full", "busy")
-
-
-def test_late_samples_excuse_only_failures_that_are_not_proven() -> None:
-    late = ["first", "second"]
-    assert verdict(FINISHED, [MISSED], [], late) == ("inconclusive", "first; second")
-    assert verdict(FINISHED, [MISSED], [])[0] == "failed"
-    assert verdict(FINISHED, [MISSED, LOST], [], late)[0] == "failed"
-    assert verdict(FINISHED, [MET], [], late) == ("passed", "1 requirement met")
-    assert verdict(FINISHED, [MET], ["a doubt"], late) == ("inconclusive", "a doubt")
+def test_doubts_excuse_only_failures_that_are_not_proven() -> None:
+    doubts = ["first", "second"]
+    assert judge(FINISHED, [MISSED], doubts) == Judged("inconclusive", "first; second", "other")
+    assert judge(FINISHED, [MISSED], []).verdict == "failed"
+    assert judge(FINISHED, [MISSED, LOST], doubts).verdict == "failed"
+    assert judge(FINISHED, [MET], ["a doubt"]) == Judged("inconclusive", "a doubt", "other")
 
 
 def test_an_accident_voids_samples_only_while_they_were_taken() -> None:

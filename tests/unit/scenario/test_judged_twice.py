@@ -19,7 +19,7 @@ from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.judge.recoveries import Period
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.probes.write import save_found
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import (
     FaultSpan,
@@ -223,21 +223,23 @@ def test_an_old_doubt_about_samples_ends_when_new_rules_can_decide(
 def test_only_a_busy_host_leaves_an_inconclusive_verdict_open(
     cause: Any, ended: str, is_final: bool
 ) -> None:
-    run = replace(RUN, verdict="inconclusive", reason="the reason", cause=cause, ended=ended)
+    run = replace(RUN, verdict="inconclusive", bare_reason="the reason", cause=cause, ended=ended)
     assert saved.restore_excuses(run) == ((), is_final)
 
 
 def test_an_old_excuse_is_read_from_the_reason() -> None:
     item = Requirement("never down", "2 s", ok=False)
-    run = replace(RUN, verdict="inconclusive", reason="never down: 2 s (why)", requirements=(item,))
+    run = replace(
+        RUN, verdict="inconclusive", bare_reason="never down: 2 s (why)", requirements=(item,)
+    )
     assert saved.restore_excuses(run) == ([replace(item, undecided="other", excuse="why")], False)
 
 
 def store(lab: SampledLab, run: Run, directory: Path) -> None:
-    runs.save(run, directory)
+    run_files.save(run, directory)
     rejudge.save_load(lab.load, directory)
     for name, samples in lab.samples.items():
-        runs.write_samples(samples, directory, name)
+        run_files.write_samples(samples, directory, name)
 
 
 def test_a_new_verdict_says_what_it_rests_on(tmp_path: Path) -> None:

@@ -15,14 +15,13 @@ from drill_session import HEADER, Fakes, drills, write
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill._compat import matrix_run
 from kubedrill.clusters.data import node_files
 from kubedrill.faults import user_data
 from kubedrill.probes import own_service
 from kubedrill.scenario import discovery, pytest_plugin, runner
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system.shell import Result, TerminalExit
+from kubedrill.system.shell import Result
 from kubedrill.terminal import program_name
 
 pytestmark = pytest.mark.signals
@@ -247,7 +246,7 @@ class TestADrillThatTheHostCannotPlay:
         assert (result.ret, fakes.names()) == (0, ["one", "three"])
         assert "cannot run on this host: no NFQUEUE" in result.stdout.str()
 
-    def test_the_matrix_names_it_and_loses_no_other(
+    def test_the_junit_file_names_it_and_loses_no_other(
         self, pytester: pytest.Pytester, fakes: Fakes
     ) -> None:
         write(pytester, scenarios__a=self.FILE)
@@ -256,9 +255,26 @@ class TestADrillThatTheHostCannotPlay:
             "scenarios", f"--junitxml={junit}", *(f"--drill={name}" for name in names)
         )
         assert result.ret == pytest_plugin.INCONCLUSIVE
-        found = matrix_run.read("job", names, junit, TerminalExit(result.ret, interrupted=False))
-        assert [drill.outcome for drill in found] == ["passed", "inconclusive", "passed"]
-        assert found[1].reason == "not on this host no NFQUEUE -> use another"
+        cases = ElementTree.parse(junit).iter("testcase")
+        told = {
+            case.get("name"): {
+                item.get("name"): item.get("value") for item in case.iter("property")
+            }
+            for case in cases
+        }
+        assert [told[name].get("verdict") for name in names] == [None, "inconclusive", None]
+        result.assert_outcomes(passed=2, errors=1)
+        assert told["two"]["reason"].split() == [
+            "not",
+            "on",
+            "this",
+            "host",
+            "no",
+            "NFQUEUE",
+            "->",
+            "use",
+            "another",
+        ]
 
 
 class TestVerdicts:
@@ -347,11 +363,7 @@ class TestVerdicts:
             assert not [part for part in said if part not in text], text
         suite = next(root.iter("testsuite"))
         assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("2", "2", "1")
-        silent = {
-            name
-            for name, case in cases.items()
-            if len(case) and pytest_plugin.says_nothing(case[-1].text or "")
-        }
+        silent = {name for name in cases if told[name].get("verdict") == "inconclusive"}
         assert silent == {"unclear", "nowhere"}
 
     def test_a_verdict_is_told_without_a_traceback(

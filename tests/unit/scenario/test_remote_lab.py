@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -341,20 +340,3 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
         < 6
     )
     assert (clock.time < 25) == ends
-
-
-@pytest.mark.parametrize(
-    "released",
-    ["requirements.Requirements", "lab_requirements.Requirements", "lab_expectations.Expectations"],
-)
-def test_the_released_base_classes_of_a_lab_keep_their_constructor(
-    released: str, make: Make
-) -> None:
-    module, name = released.split(".")
-    base = getattr(importlib.import_module(f"kubedrill.scenario.{module}"), name)
-    there, _ = make({})
-    made = base(there.cluster, there.monitor, Narrator(lambda: 0.0, lambda _: None), lambda: 0.0)
-    made.require("it holds", False, "it does not")
-    assert [(one.text, one.ok) for one in made.requirements] == [("it holds", False)]
-    assert isinstance(there, base)
-    assert not isinstance(there, type("Own", (base,), {"__module__": __name__}))

@@ -3,16 +3,42 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
+from drill_limits import require_downtime, require_no_failure
 
-from kubedrill._compat import judging
-from kubedrill.judge import outages, requirements
+from kubedrill.judge import limits, outages, requirements
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Gap, ProbeFigures, Requirement
+from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Requirement, Sample, Window
 
 HEALTHY = ProbeFigures("api", 300, 0, 0, 0, 0, (), until=30, interval=0.1)
+LANE = ProbeInfo("api", "API", 0.1, "service", "new")
+GOOD = [Sample(number / 10, number / 10, "ok") for number in range(300)]
+require_outage = partial(require_downtime, LANE, until=30)
+
+
+def send(failing: Window = (0, 0), silent: Window = (0, 0)) -> list[Sample]:
+    """Ten requests a second for 30 s. They fail in one time, and are not sent in the other."""
+    return [
+        replace(sample, outcome="failed") if failing[0] <= sample.start < failing[1] else sample
+        for sample in GOOD
+        if not silent[0] < sample.start < silent[1]
+    ]
+
+
+def judge_gaps(at_most: float, *gaps: Gap, in_a_row: int = 0) -> Requirement:
+    """Judge gaps whose bounds are more exact than requests could make them."""
+    figures = lane_with(*gaps)
+    sampling = requirements.describe_sampling(LANE, figures, in_a_row=in_a_row)
+    observed = limits.Observed(
+        (0, 30), GOOD, len(GOOD), gaps, skipped=(), pauses=(), has_died=False
+    )
+    result = limits.judge_observed(
+        limits.RequestLimit(limits.DOWNTIME, at_most), observed, sampling
+    )
+    return requirements.convert_result(result, figures, sampling, "")
 
 
 def outage(start: float, end: float, *, shortest: float | None = None, bad: int = 10) -> Gap:
@@ -43,11 +69,10 @@ def test_of_an_earlier_gap_only_the_time_in_this_part_counts() -> None:
     assert [gap.longest for gap in outages.list_gaps_in_period(figures, (11.5, 20))] == [0.5]
 
 
-def test_only_outages_of_this_part_and_beyond_a_length_are_listed() -> None:
+def test_only_the_gaps_of_this_part_are_listed() -> None:
     figures = lane_with(outage(1, 1.5), silence(3, 9), outage(11, 13))
-    assert judging.gaps(figures, None) == ((1, 1.5), (11, 13))
-    assert judging.gaps(figures, None, 0.5) == ((11, 13),)
-    assert judging.gaps(figures, (0, 10)) == ((1, 1.5),)
+    assert outages.list_gaps_in_period(figures, None) == figures.gaps
+    assert outages.list_gaps_in_period(figures, (0, 10)) == figures.gaps[:2]
 
 
 @pytest.mark.parametrize(
@@ -65,33 +90,33 @@ def test_the_host_is_the_cause_if_punctual_requests_would_have_decided(
     gap: Gap,
     expected: str,
 ) -> None:
-    assert outcome(judging.gap("API", lane_with(gap), 2, None)) == expected
+    assert outcome(judge_gaps(2, gap)) == expected
 
 
 def test_a_gap_at_the_limit_does_not_change_why_another_is_undecided() -> None:
-    ended_early = silence(28, 30)
-    assert outcome(judging.gap("API", lane_with(silence(3, 9), ended_early), 2, None)) == "busy"
+    ended_early = [sample for sample in send(silent=(3, 9)) if sample.start <= 28]
+    assert outcome(require_outage(ended_early, 2)) == "busy"
 
 
 def test_a_limit_below_a_second_can_be_met() -> None:
-    assert judging.gap("API", HEALTHY, 0.5, None).ok
+    assert require_outage(GOOD, 0.5).ok
 
 
 def test_an_exact_outage_has_no_bounds_in_its_description() -> None:
     measured = "longest outage 3.00 s; 10 of 300 requests failed"
-    assert judging.gap("API", lane_with(outage(10, 13)), 2, None).measured == measured
-    assert judging.gap("API", lane_with(outage(10, 13)), 4, None).measured == measured
+    assert judge_gaps(2, outage(10, 13)).measured == measured
+    assert judge_gaps(4, outage(10, 13)).measured == measured
 
 
 def test_enough_failures_in_a_row_prove_an_outage() -> None:
-    assert outcome(judging.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=10)) == "not met"
-    by_chance = judging.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=11)
+    assert outcome(judge_gaps(5, outage(10, 16), in_a_row=10)) == "not met"
+    by_chance = judge_gaps(5, outage(10, 16), in_a_row=11)
     assert by_chance.state == "undecided"
     assert "by chance" in by_chance.excuse
 
 
 def test_the_rule_of_a_gap_is_stored_as_before() -> None:
-    requirement = judging.gap("API", HEALTHY, 0, (2, 8))
+    requirement = require_outage(GOOD, 0, (2, 8))
     when = "from 2 s to 8 s of the run"
     assert requirement.text == f"API: never down ({when})"
     assert requirement.rule == {
@@ -105,33 +130,32 @@ def test_the_rule_of_a_gap_is_stored_as_before() -> None:
 
 
 def test_a_part_is_judged_if_sampling_ended_in_it_but_not_before() -> None:
-    assert judging.gap("API", HEALTHY, 3, (29, 40)).ok
-    unsampled = judging.gap("API", HEALTHY, 3, (30, 40), "too late")
+    assert require_outage(GOOD, 3, (29, 40)).ok
+    unsampled = require_outage(GOOD, 3, (30, 40), "too late")
     assert outcome(unsampled) == "other"
     assert unsampled.text == "API: no outage longer than 3 s (too late)"
 
 
 def test_a_short_outage_in_another_part_is_mentioned() -> None:
-    figures = replace(lane_with(outage(1, 1.5)), failed=6, unknown=4)
-    measured = judging.gap("API", figures, 3, (10, 20)).measured
-    assert "0 requests failed then, 10 of 300" in measured
+    measured = require_outage(send(failing=(1, 1.5)), 3, (10, 20)).measured
+    assert "0 requests failed then, 5 of 300" in measured
     assert "an outage of 0.50 s" in measured
 
 
 @pytest.mark.parametrize(("end", "expected"), [(12, "met"), (12.5, "other")])
 def test_an_earlier_outage_may_go_on_for_two_seconds(end: float, expected: str) -> None:
-    requirement = judging.gap("API", lane_with(outage(5, end)), 0, (10, 20))
+    requirement = require_outage(send(failing=(5, end)), 0, (10, 20))
     assert (requirement.text[:15], outcome(requirement)) == ("API: never down", expected)
 
 
 @pytest.mark.parametrize(("end", "expected"), [(12, "met"), (12.5, "busy")])
 def test_requests_may_be_two_seconds_late(end: float, expected: str) -> None:
-    assert outcome(judging.no_failure("API", lane_with(silence(10, end)))) == expected
+    assert outcome(require_no_failure(LANE, send(silent=(10, end)), 30)) == expected
 
 
 @pytest.mark.parametrize(("samples", "expected"), [(5, "met"), (4, "other")])
 def test_five_samples_are_needed(samples: int, expected: str) -> None:
-    assert outcome(judging.no_failure("API", replace(HEALTHY, samples=samples))) == expected
+    assert outcome(require_no_failure(LANE, GOOD[:samples], samples / 10)) == expected
 
 
 def test_a_time_limit_is_undecided_if_the_state_was_read_too_rarely() -> None:

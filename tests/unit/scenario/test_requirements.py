@@ -6,8 +6,8 @@ import lab_world
 import pytest
 from lab_world import WORKER, Make, World, at_least
 
-from kubedrill._compat import judging
 from kubedrill.judge import requirements
+from kubedrill.judge.saved import judge_history_again
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
@@ -156,7 +156,7 @@ class TestRequire:
             asked.append(restored)
             return world.monitor.check
 
-        assert judging.again(one, {}, {}, check, world.monitor.judge) == one
+        assert judge_history_again(one, {}, check, world.monitor.judge) == one
         assert asked == [Restored(100, 5.0)]
 
     def test_linearizable(self, world: World) -> None:
@@ -202,7 +202,8 @@ class TestRequire:
         assert requirements.is_proven_failure(one) != ok, "no cores were too full for it"
         figures = {name: full.monitor.figures(name, ()) for name in full.monitor.names()}
         assert (
-            judging.again(one, {}, figures, lambda _: full.monitor.check, full.monitor.judge) == one
+            judge_history_again(one, figures, lambda _: full.monitor.check, full.monitor.judge)
+            == one
         )
 
     def test_lanes_without_samples_are_not_never_together(self, world: World) -> None:

@@ -11,7 +11,6 @@ import run_world
 from rehearsed import requests
 from run_world import World, good
 
-from kubedrill._compat import judging
 from kubedrill.errors import Busy
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
@@ -102,7 +101,8 @@ def test_the_users_service_is_first_and_checkup_is_next(
     figures = tuple(
         outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
     )
-    missed = judging.gap("shop/web", figures[2], 0, None)
+    *_, web = samples
+    missed = drill_limits.require_downtime(web, samples[web], 0, until=60)
     about = (
         "drain",
         "",

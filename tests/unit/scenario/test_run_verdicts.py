@@ -16,14 +16,13 @@ from fake_node import Call
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
-from kubedrill._compat.judging import verdict
 from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.model import NotUndone
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.clock import ClockReading, RunClock
 from kubedrill.host.cpu import TOO_BUSY
-from kubedrill.judge.verdict import Ending, Unmet
+from kubedrill.judge.verdict import Ending, Unmet, judge
 from kubedrill.probes import manifest
 from kubedrill.report import changes
 from kubedrill.results import history, run_files
@@ -444,17 +443,21 @@ class TestVerdict:
         judged: str,
         reason: str,
     ) -> None:
-        assert verdict(ending, requirements, doubts) == (judged, reason)
+        found = judge(ending, requirements, doubts)
+        assert (found.verdict, found.reason) == (judged, reason)
 
     def test_late_samples_leave_no_doubt_of_a_fact(self) -> None:
         lost = Requirement("no write is lost", "2 lost", False, proven=True)
-        assert verdict(BROKE, [MET, lost], [], [DOUBT]) == (
-            "failed",
-            f"not met: no write is lost: 2 lost; {BROKE.error}",
+        found = judge(BROKE, [MET, lost], [DOUBT])
+        assert (found.verdict, found.reason) == ("failed", "not met: no write is lost: 2 lost")
+        assert judge(WENT_WELL, [lost], ["it could not be read back", DOUBT]).verdict == "failed"
+        assert judge(WORTHLESS, [lost], [DOUBT]).verdict == "failed"
+        found = judge(BROKE, [MET, UNMET], [DOUBT])
+        assert (found.verdict, found.reason) == ("inconclusive", DOUBT)
+        assert (
+            judge(BROKE, [MET, lost], []).reason
+            == f"not met: no write is lost: 2 lost; {BROKE.error}"
         )
-        assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "failed"
-        assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "failed"
-        assert verdict(BROKE, [MET, UNMET], [], [DOUBT]) == ("inconclusive", DOUBT)
 
 
 class TestADrillThatBreaksOff:

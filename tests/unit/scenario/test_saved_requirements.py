@@ -8,9 +8,8 @@ from dataclasses import replace
 from functools import partial
 
 import pytest
-from drill_limits import require
+from drill_limits import require, require_downtime, require_no_failure
 
-from kubedrill._compat import judging
 from kubedrill.judge import outages, requirements
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.load import HostLoad
@@ -130,7 +129,7 @@ def judge_excused(
 
 
 ONE_SECOND = require(LANE, RequestLimit(DOWNTIME, 1), GOOD, until=15)
-NO_FAILURE = judging.no_failure("Web", add_up(GOOD))
+NO_FAILURE = require_no_failure(LANE, GOOD, 15)
 EXCUSED = ("undecided", "busy", "an excuse")
 
 
@@ -154,7 +153,7 @@ def test_busy_cores_do_not_excuse_refused_connections() -> None:
 def test_refusals_count_only_in_outages_that_miss_the_limit() -> None:
     short_refusal = sample_lane(refused=(1, 1.5), timed_out=(9, 12))
     assert judge_excused(ONE_SECOND, short_refusal) == EXCUSED
-    second_half = judging.gap("Web", add_up(GOOD), 1, (8, 15))
+    second_half = require_downtime(LANE, GOOD, 1, (8, 15), until=15)
     early_refusal = sample_lane(refused=(1, 4), timed_out=(9, 12))
     assert judge_excused(second_half, early_refusal) == EXCUSED
     too_close_to_tell = sample_lane(refused=(3, 4))
