@@ -60,7 +60,7 @@ from kubedrill.scenario.lab_parts import excusing, fault_block, returning
 from kubedrill.scenario.lab_parts.waiter import Waiter
 from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
 from kubedrill.scenario.output.narrator import Narrator, describe_target
-from kubedrill.scenario.probe_limits import ProbeLimits
+from kubedrill.scenario.probe_limits import HELLO_PROBES, ProbeLimits
 from kubedrill.scenario.recording.periods import Between, FaultPeriod, as_window
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import wait_log
@@ -129,6 +129,7 @@ class Lab:
         self.has_verified = False
         self.only_measures = False
         self.is_dns_moving = False
+        self._probes_meant_down: Sequence[str] = ()
         self.expectations: list[Expectation] = []
         self.readings: list[DrillFigure] = []
         self.rollbacks = Rollbacks(self)
@@ -228,6 +229,7 @@ class Lab:
         secret_objects.register(objects)
         if any(item.get("kind") == "NetworkPolicy" for item in objects):
             self.claims.add(DrillClaim.POD_NETWORK)
+            self._probes_meant_down = HELLO_PROBES
         slowdown = self.cluster.slowdown
         tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)
@@ -599,7 +601,8 @@ class Lab:
         down_probes: Sequence[str] = ()
         if not self.is_judged_broken:
             down_probes = self.monitor.await_proven_recoveries()
-        # While a fault is in place, probes are meant to stay down.
+        # Probes are meant to stay down behind the drill's NetworkPolicy, or while a fault lasts.
+        down_probes = [name for name in down_probes if name not in self._probes_meant_down]
         must_return = bool(down_probes) and self.has_default_limits and self._journal.is_empty()
         down_probes = returning.await_probes(self, down_probes) if must_return else ()
         self._narrator.enter("verify")

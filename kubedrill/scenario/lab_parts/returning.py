@@ -39,9 +39,9 @@ def await_probes(lab: _ProbingLab, down_probes: Sequence[str]) -> Sequence[str]:
     titles = ", ".join(lab.monitor.find_probe(name).title for name in down_probes)
     with contextlib.suppress(TimedOut), live_line.waiting_for(f"responses to: {titles}"):
         lab.expect_quietly(
-            lab.monitor.list_down_probes, lambda names: not names, within=_TIMEOUT, every=2
+            lab.monitor.list_down_probes, set(down_probes).isdisjoint, within=_TIMEOUT, every=2
         )
-    return lab.monitor.await_proven_recoveries()
+    return [name for name in lab.monitor.await_proven_recoveries() if name in down_probes]
 
 
 def require_probes(lab: _ProbingLab, down_probes: Sequence[str], waited_from: float) -> None:

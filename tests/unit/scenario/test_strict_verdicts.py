@@ -99,6 +99,14 @@ def test_a_probe_that_never_returns_fails_the_run(
     assert missed == (["The pod-dns: works again after the drill"] if is_missed else [])
 
 
+def test_a_drills_network_policy_may_keep_its_service_closed(world: World) -> None:
+    world.monitor.gaps = ((30, 50),)
+    world.monitor.down = ["service"]
+    world.lab.apply({"kind": "NetworkPolicy", "metadata": {"name": "deny-all"}})
+    world.lab.verify()
+    assert world.lab.requirements == []
+
+
 @pytest.mark.parametrize(
     ("node", "claims"), [("worker-1", set()), ("control-plane-1", {DrillClaim.CONTROL_PLANE})]
 )
