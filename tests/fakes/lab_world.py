@@ -245,7 +245,7 @@ class FakeKube:
         self.asked.append((namespace, selector))
         return tuple(pod for pod in self.state.pods if pod.namespace == namespace)
 
-    def items(self, path: str) -> list[dict[str, Any]]:
+    def items(self, path: str, **_query: str) -> list[dict[str, Any]]:
         return self.state.objects.get(path, [])
 
     def events(self, _namespace: str) -> tuple[EventSnapshot, ...]:
