@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 
 from kubedrill.judge import outages, windows
@@ -15,11 +16,9 @@ _LAG_SECONDS = 2
 
 
 def explain(lookup_outages: Sequence[Window], history: ClusterHistory) -> list[Explanation]:
-    """Return those outages of lookups during which CoreDNS had no ready pod on a running node."""
+    """Return the outages of lookups in which all pods of CoreDNS were deleted, or on dead nodes."""
     pods = [pod for pod in history.pods if DNS_PROBE in pod.probes]
-    serving = {
-        pod.name: windows.subtract(pod.ready, history.list_node_downtimes(pod.node)) for pod in pods
-    }
+    serving = {pod.name: _list_serving_times(pod, history) for pod in pods}
     may_serve = [*history.pods_unknown]
     for times in serving.values():
         may_serve += times
@@ -35,6 +34,15 @@ def explain(lookup_outages: Sequence[Window], history: ClusterHistory) -> list[E
             # A request may have been sent before the first failed lookup.
             explanations.append(Explanation(start - _LAG_SECONDS, end + _LAG_SECONDS, reason))
     return explanations
+
+
+def _list_serving_times(pod: ObservedPod, history: ClusterHistory) -> list[Window]:
+    """A pod that merely ceased to be ready counts as serving: a busy host can cause that."""
+    if not pod.ready:
+        return []
+    first_ready, _ = pod.ready[0]
+    deleted = pod.stopping[0] if pod.stopping else math.inf
+    return windows.subtract([(first_ready, deleted)], history.list_node_downtimes(pod.node))
 
 
 def _find_last_served(serving: dict[str, list[Window]], before: float) -> float:

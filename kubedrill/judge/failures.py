@@ -47,8 +47,9 @@ _ERROR_PATTERNS = {
     OPERATION: "client's operation",
     NO_POD: "no pod is ready",
 }
-# An error with which the API has responded, as a probe and as kubectl report it.
-_API_ERROR = re.compile(r"Error from server|returned (400|403|422|500|507): ")
+# An error with which the API has responded, as a probe and as kubectl report it. A probe's 403 is
+# none: a server forbids everything until it has read its roles.
+_API_ERROR = re.compile(r"Error from server|returned (400|422|500|507): ")
 # Such an error may still come from slowness: something has not started, come back or caught up.
 _PASSING_ERROR = re.compile(
     r"time ?out|timed out|deadline|leader|unavailable|too ?many|shutting down|not ready|canceled"

@@ -230,6 +230,8 @@ class TestCause:
         )
         assert "spread the pods of CoreDNS" in summary.next_steps[0].advice
         assert dns_outages.explain([(30, 35)], history) == []
+        starved = ClusterHistory(pods=tuple(replace(pod, stopping=None) for pod in pods[:2]))
+        assert dns_outages.explain([(15, 22)], starved) == []
 
     @pytest.mark.parametrize(
         ("history", "cause"),
