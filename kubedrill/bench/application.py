@@ -20,6 +20,8 @@ from kubedrill.system.wait import until
 GROUP = "app"
 # The names of figures must not change, because saved results are compared by name.
 TOTAL_FIGURE_NAME = "until an application with a volume answers"
+# The name is a key in the JSON, so only tables show this.
+TOTAL_FIGURE_TITLE = "until an application with a volume responds"
 WITH_APPLY_FIGURE_NAME = "the same with up --apply"
 # Time limits in seconds, not expected durations.
 _STARTUP_TIMEOUT = 300

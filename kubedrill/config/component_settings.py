@@ -4,20 +4,17 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Annotated, Any
 
-from pydantic import Field, SerializerFunctionWrapHandler, model_serializer, model_validator
+from pydantic import Field
 
 from kubedrill.config import node_paths
-from kubedrill.config.edits import Edit, Edits, parse_description
+from kubedrill.config.edits import Edit, Edits
 from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import OneOrMore, Truth
 
-# Keys of `Imported` that are serialized even if they are empty.
-_ALWAYS_WRITTEN = ("kubeadm", "is_kubeadms", "files", "changes")
 _Path = Annotated[str, Field(pattern=r"^/[^\x00\n]*$")]
 
 
@@ -46,7 +43,6 @@ class Imported(Frozen):
             run a different one if that version is not available.
         edits: a twin's hand edits, by node key.
         lacking: the source's hand edits that the twin lacks, by node key.
-        untried: descriptions of such edits, which earlier releases stored instead.
         unread: descriptions of the parts of the source that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
         missing_plugin: the source's network plugin, if the twin has flannel instead.
@@ -67,7 +63,6 @@ class Imported(Frozen):
     kubernetes: str = ""
     edits: dict[str, Edits] = Field(default_factory=dict)
     lacking: dict[str, Edits] = Field(default_factory=dict)
-    untried: tuple[str, ...] = Field(default=(), strict=False)
     unread: tuple[str, ...] = Field(default=(), strict=False)
     corefile: str = ""
     missing_plugin: str = Field(default="", alias="missingPlugin")
@@ -79,31 +74,6 @@ class Imported(Frozen):
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     unchanged: str = Field(default="", exclude=True, repr=False)
 
-    @model_validator(mode="before")
-    @classmethod
-    def _migrate_shape(cls, stored: Any) -> Any:
-        """Add the source's shape to a kept twin of 0.10.0, which has it only in `changes`."""
-        if not isinstance(stored, dict) or stored.keys() & {"sourceNodes", "source_nodes"}:
-            return stored
-        changes = "\n".join(map(str, stored.get("changes", ())))
-        counts = {}
-        for role, key in (("control planes", "controlPlanes"), ("workers", "workers")):
-            line = re.search(rf"(?m)^{role}: the twin has \d+ instead of (\d+)$", changes)
-            if line:
-                counts[key] = int(line[1])
-        is_direct = "but your nodes reach the API at one" in changes
-        shape = {
-            "sourceNodes": counts,
-            "directEndpoint": is_direct and "controlPlanes" not in counts,
-        }
-        return {**stored, **shape} if counts or is_direct else stored
-
-    @model_serializer(mode="wrap")
-    def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Omit empty newer keys, so that earlier releases of kubedrill can read the result."""
-        fields = write(self)
-        return {key: value for key, value in fields.items() if value or key in _ALWAYS_WRITTEN}
-
     def list_digests(self) -> dict[str, Any]:
         """Return short values that differ if the files, the hand edits or the Corefile differ."""
         edit_digests = {}
@@ -114,16 +84,9 @@ class Imported(Frozen):
         digests = {"files": self.files, "edits": edit_digests, "corefile": corefile}
         # These edits are on no node, but they decide the verdict on an upgrade.
         names: set[str] = set()
-        for lacking in self.list_lacking_edits().values():
+        for lacking in self.lacking.values():
             names |= {edit.full_name for edit in lacking if not edit.survives}
         return {**digests, "lacking": ", ".join(sorted(names))} if names else digests
-
-    def list_lacking_edits(self) -> dict[str, list[Edit]]:
-        """Return `lacking`, and the edits in `untried`."""
-        lacking = {node: list(node_edits) for node, node_edits in self.lacking.items()}
-        for nodes, edit in map(parse_description, self.untried):
-            lacking.setdefault(nodes, []).append(edit)
-        return lacking
 
     def with_lacking_edits(self, edits_by_node: Mapping[str, Iterable[Edit]]) -> Imported:
         """Return a copy that also lacks these edits. Private values and mere lags are not kept."""

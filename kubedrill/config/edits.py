@@ -39,8 +39,6 @@ _NAME_PATTERNS = {
     "variable": r"[ -~]+",
     "container": r"[\w-]+",
 }
-# What `describe_all` writes before an edit's value.
-_DESCRIPTION = re.compile(r"(\S+) (without )?(--|volume )?([^ =]+)")
 
 
 class SettingKey(NamedTuple):
@@ -185,21 +183,6 @@ def describe_left_out(
     edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[str], reason: str
 ) -> list[str]:
     return [f"{LEFT_OUT}{line}: {reason}" for line in describe_all(edits_by_node, nodes)]
-
-
-def parse_description(line: str) -> tuple[str, Edit]:
-    """Return the nodes and the edit, without its value, in a line that an old release stored."""
-    found = _DESCRIPTION.match(line)
-    assert found
-    component, removal, prefix, name = found.groups()
-    plain_type = "field" if component == KUBELET else "resource"
-    fields = {
-        "component": component,
-        "type": {"--": "flag", "volume ": "volume"}.get(prefix, plain_type),
-        "name": name,
-        "value": None if removal else production.WITHHELD,
-    }
-    return line.rpartition(" on ")[2], Edit.model_validate(fields)
 
 
 def _name_nodes(edited_nodes: Sequence[str], nodes: Sequence[str]) -> str:

@@ -52,6 +52,11 @@ class NodePart:
     digest: str = ""
     changed: tuple[str, ...] = ()
 
+    @property
+    def title(self) -> str:
+        """The name that people see. `name` is stored, and is part of the fingerprint."""
+        return "proxy" if self.name == PROXY else self.name
+
     def describe(self) -> str:
         """Describe the part: 'coredns 1.14.2 (compiled with changes)'."""
         name_and_version = f"{self.name} {self.version}".strip()

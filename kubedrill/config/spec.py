@@ -21,7 +21,7 @@ from pydantic import (
     model_validator,
 )
 
-from kubedrill.config import ipv6, network_plugin, versions
+from kubedrill.config import ipv6, network_plugin, stored_settings, versions
 from kubedrill.config.component_settings import ExtraVolume, ExtraVolumes, Imported
 from kubedrill.config.differences import describe_differences
 from kubedrill.config.network_plugin import Network, NetworkPlugin
@@ -71,22 +71,10 @@ LARGE_POD_SUBNET = "10.240.0.0/12"
 DEFAULT_SERVICE_SUBNET = "10.96.0.0/16"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
 ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
-# Fields that are stored only if they are used, because earlier releases refuse a cluster with keys
-# that they lack.
-_IPV6_FIELDS = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
-_NEWER_FIELDS = (
-    "network",
-    "zones",
-    *_IPV6_FIELDS,
-    "extra_volumes",
-    "imported",
-    "reboot_seconds",
-    "reach",
-)
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # The pydantic validation context for the stored settings of an existing cluster. Some checks are
-# relaxed for it, so that a cluster from an earlier release can still be used.
+# relaxed for it, since the cluster may be older than they are.
 _EXISTING_CLUSTER = "an existing cluster"
 # A lower bound that accepts every Kubernetes version, even one that kubedrill no longer builds.
 _ANY_VERSION = "1.0"
@@ -506,9 +494,6 @@ class ClusterSpec(Frozen):
         omitted = {"load_balancer"}
         if not self.kind.is_pod:
             omitted.add("host_cluster")
-        values = self.model_dump()
-        defaults = ClusterSpec.model_construct().model_dump()
-        omitted |= {name for name in _NEWER_FIELDS if values[name] == defaults[name]}
         return self.model_dump_json(by_alias=True, exclude=omitted)
 
     @classmethod
@@ -526,6 +511,7 @@ class ClusterSpec(Frozen):
             raise InvalidSpec(f"cannot read {source}", evidence=[str(error), text]) from error
         if not isinstance(given, dict):
             raise InvalidSpec(f"cannot read {source}", evidence=[text])
+        stored_settings.migrate(given)
         return load_mapping(given, source=source, context=_EXISTING_CLUSTER)
 
     @classmethod

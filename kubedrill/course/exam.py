@@ -222,11 +222,22 @@ def load_open_exam(cluster: str) -> Exam | None:
     file = practice.locate_exam_file(cluster)
     if progress is None or progress.lab != OPEN_LAB_NAME or not file.exists():
         return None
-    exam = Exam(**json.loads(file.read_text()))
+    exam = Exam(**_migrate(practice.read_state(file)))
     if progress.is_clock_running:
         return exam
     is_between_tasks = exam.has_grades and not exam.has_ended
     return exam if is_between_tasks else None
+
+
+def _migrate(stored: dict[str, Any]) -> dict[str, Any]:
+    """Give each task of a result its points, if the result has them only for each domain."""
+    result = stored["result"]
+    for grade in result.get("tasks", ()):
+        if "points" not in grade:
+            domain = next(item for item in result["domains"] if item["name"] == grade["domain"])
+            grade["points"] = domain["weight"] / domain["tasks"]
+            grade["score"] = grade["points"] if grade["solved"] else 0.0
+    return stored
 
 
 def hand_in(cluster: Cluster, exam: Exam, progress: LabProgress) -> Exam:

@@ -124,7 +124,8 @@ def format_verdicts(result: Mapping[str, Any], cluster: str, language: str) -> I
     """Yield the verdict and the points of each task, and below it each check that failed."""
     width = max(len(grade["name"]) for grade in result["tasks"])
     for number, grade in enumerate(result["tasks"], 1):
-        score, points = _read_points(result, grade)
+        score = grade["score"]
+        points = grade["points"]
         if grade["solved"]:
             verdict = "PASS"
         elif score:
@@ -139,19 +140,6 @@ def format_verdicts(result: Mapping[str, Any], cluster: str, language: str) -> I
                 expectation = translations.get(check["says"], check["says"])
                 for line in pages.format_failure(expectation, check["seen"], language):
                     yield f"          {line}"
-
-
-def _read_points(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, float]:
-    """Return the points that a task has earned, and the points that it is worth.
-
-    Results that older releases saved have points only for each domain of the curriculum.
-    """
-    if "points" in grade:
-        return grade["score"], grade["points"]
-    domain = next(domain for domain in result["domains"] if domain["name"] == grade["domain"])
-    points = domain["weight"] / domain["tasks"]
-    score = points if grade["solved"] else 0.0
-    return score, points
 
 
 def _translate_checks(lab: str, cluster: str, language: str) -> dict[str, str]:

@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
@@ -33,7 +34,7 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.namespaces import EXPECTED_IN_LABS
 from kubedrill.results.run import Gap
 from kubedrill.scenario import Scenario
-from kubedrill.system import parallel, paths
+from kubedrill.system import formats, parallel, paths
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console, Reporter
 
@@ -126,7 +127,14 @@ class LabProgress:
 def load_progress(cluster: str) -> LabProgress | None:
     """Return the progress in the lab that is open in a cluster; None if no lab is open."""
     file = fault_journals.lab_file(cluster)
-    return LabProgress(**json.loads(file.read_text())) if file.exists() else None
+    return LabProgress(**read_state(file)) if file.exists() else None
+
+
+def read_state(file: Path) -> dict[str, Any]:
+    """Return the content of one of the course's files."""
+    content: dict[str, Any] = json.loads(file.read_text())
+    formats.pop_number(content, str(file))
+    return content
 
 
 def save_progress(cluster: str, progress: LabProgress) -> None:
@@ -512,8 +520,7 @@ def close(cluster: str) -> None:
 def load_best_times() -> Mapping[str, float]:
     """Return the labs that this user has solved, each with the seconds of the fastest repair."""
     file = _solved_labs_file()
-    best_times: Mapping[str, float] = json.loads(file.read_text()) if file.exists() else {}
-    return best_times
+    return read_state(file) if file.exists() else {}
 
 
 def record_solved(progress: LabProgress) -> None:

@@ -11,7 +11,7 @@ from kubedrill.dashboard.probes import CELL_SECONDS, ProbeTail
 from kubedrill.faults.model import Power
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.judge.words import sentences
-from kubedrill.results import live, run_files, stored_words
+from kubedrill.results import live, run_files
 from kubedrill.results import run as history
 from kubedrill.results.live import Live
 
@@ -104,8 +104,8 @@ class Follower:
             "status": status,
             "reason": reason,
             "pid": drill.owner.pid,
-            "phase": stored_words.modernize(drill.phase),
-            "phases": [stored_words.modernize(phase) for phase in history.PHASES],
+            "phase": history.name_phase(drill.phase),
+            "phases": [history.name_phase(phase) for phase in history.PHASES],
             "waiting": drill.waiting,
             "step": CELL_SECONDS,
             "lanes": probes,

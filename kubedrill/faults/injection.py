@@ -380,11 +380,9 @@ def _try_undo(
             if whole is None:
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
-        # An older release may have written the entry, so update its steps first.
-        actions = older_entries.update_undo(cluster, entry.undo, entry.mark)
-        _run_steps(undo, actions, at_once=at_once)
-        checks = map(older_entries.update_check, entry.healed)
-        _run_steps(partial(verify, cluster), checks, at_once=at_once)
+        entry = older_entries.migrate(cluster, entry)
+        _run_steps(undo, entry.undo, at_once=at_once)
+        _run_steps(partial(verify, cluster), entry.healed, at_once=at_once)
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
         return error

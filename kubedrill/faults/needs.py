@@ -20,11 +20,6 @@ OWN_MACHINE = "own_machine"
 # Building blocks of the nftables trials: a chain, and a command that adds it with one rule.
 _POSTROUTING = "add chain inet kd c { type filter hook postrouting priority raw; }"
 _NFT_TRIAL = "nft 'add table inet kd; {chain}; add rule inet kd c {rule}'"
-# The trial of 'delay': the node has the daemon that delays packets, and iptables can queue them.
-_REQUIRE_DELAY_DAEMON = (
-    "command -v kubedrill-delay >/dev/null || "
-    "{ echo an older kubedrill created this node: use a new cluster; exit 1; }"
-)
 _ADD_DELAY_RULE = (
     "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass"
 )
@@ -61,7 +56,7 @@ TRIALS = {
     "nft_rt": _NFT_TRIAL.format(chain=_POSTROUTING, rule="rt ip nexthop 192.0.2.1 drop"),
     "netem": "tc qdisc add dev lo root netem loss 1%",
     "nfqueue": "iptables -w -A OUTPUT -j NFQUEUE --queue-bypass",
-    "delay": f"{_REQUIRE_DELAY_DAEMON}; {_ADD_DELAY_RULE}",
+    "delay": _ADD_DELAY_RULE,
     "close_sockets": f"{_OPEN_A_SOCKET}; {_KILL_SOCKETS}; {_REQUIRE_NO_SOCKET}",
     "memory_size": _REQUIRE_MEMORY_LIMIT,
     OWN_MACHINE: _REQUIRE_VM,

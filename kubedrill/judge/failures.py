@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from kubedrill.results import stored_words
 from kubedrill.results.run import ProbeInfo, Sample
 
 REFUSED = "refused"
@@ -65,12 +64,11 @@ def is_refusal(error: str) -> bool:
 def kind_of(sample: Sample) -> str:
     """Return the kind of a failed request.
 
-    Only the in-pod probe of newer node images reports the kind. Otherwise it is derived from the
-    error text.
+    Only the in-pod probe reports the kind. Otherwise it is derived from the error text.
     """
     if sample.failure:
         return sample.failure
-    http_error = re.fullmatch(r"returned (?P<status>\d+)", stored_words.modernize(sample.detail))
+    http_error = re.fullmatch(r"returned (?P<status>\d+)", sample.detail)
     if http_error:
         return http_error["status"]
     if is_refusal(sample.detail):

@@ -5,11 +5,9 @@ Samples cannot reproduce every excuse, so some are carried over from the saved r
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.judge import limits, outages
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.limits import Doubt
@@ -19,19 +17,12 @@ from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import (
     USER_PROBE_PREFIX,
-    Cause,
     ProbeFigures,
     ProbeInfo,
     Requirement,
     Restored,
     Run,
     Sample,
-)
-
-# Matches the reason that versions up to 0.1 gave for probes with few or late samples. The current
-# rules widen the bounds of outages instead.
-_OLD_SAMPLING_REASON = re.compile(
-    r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)"
 )
 
 
@@ -132,33 +123,7 @@ def _was_refused_too_long(requirement: Requirement, figures: ProbeFigures) -> bo
     return False
 
 
-def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
-    """Return a saved run's requirements with their excuses, and whether its verdict is final.
-
-    An inconclusive verdict is final if the run or its probes broke off, because judging again
-    cannot repair that. Older versions stored excuses only in the text of the run's reason, so they
-    are parsed from there.
-    """
-    if saved.verdict != "inconclusive":
-        return saved.requirements, False
+def is_final(saved: Run) -> bool:
+    """Return whether judging again cannot change a verdict: the run or its probes broke off."""
     has_broken_off = saved.bare_reason == saved.ended  # `ended` is the error that stopped the drill
-    has_stored_excuses = bool(saved.cause)  # older versions stored no cause
-    if has_stored_excuses or has_broken_off:
-        is_final = has_broken_off or saved.cause != "busy"
-        return saved.requirements, is_final
-    return _parse_old_excuses(saved)
-
-
-def _parse_old_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
-    """Do the work of `restore_excuses` for a reason such as 'TEXT: MEASURED (EXCUSE); ...'."""
-    requirements = list(saved.requirements)
-    other_reasons = saved.bare_reason.split("; ")
-    for number, requirement in enumerate(requirements):
-        opening = f"{requirement.text}: {requirement.measured} ("
-        for part in [part for part in other_reasons if part.startswith(opening)]:
-            other_reasons.remove(part)
-            excuse = part.removeprefix(opening).removesuffix(")")
-            cause: Cause = "busy" if excuse.endswith(TOO_BUSY) else "other"
-            requirements[number] = rules.mark_undecided(requirement, excuse, cause)
-    is_final = not all(_OLD_SAMPLING_REASON.fullmatch(reason) for reason in other_reasons)
-    return requirements, is_final
+    return saved.verdict == "inconclusive" and (has_broken_off or saved.cause != "busy")

@@ -1,7 +1,6 @@
 """Build the probe pod, and parse the samples in its log.
 
-The program `probe` prints each sample as a line of JSON, in which a probe is called a 'lane'. The
-program is part of the node image, so older clusters have older versions.
+The program `probe` prints each sample as a line of JSON, in which a probe is called a 'lane'.
 
 The pod's log is a file on its node, so it can be read while the API is down, and after the pod has
 been deleted. The program reads its node's wall clock once at startup, and uses a monotonic clock
@@ -27,7 +26,6 @@ from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.probes.resources import MEBIBYTES, MILLICORES, build_resources
-from kubedrill.results import stored_words
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system.redaction import without_url
 
@@ -45,6 +43,11 @@ _CRI_LINE = re.compile(r"[^ ]* (?P<stream>stdout|stderr) (?P<tags>[^ ]*)( (?P<te
 # When the program rejects an argument, it quotes it. The quote may contain a token, so this pattern
 # removes it.
 _QUOTED_ARGUMENT = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
+# The program's own words at the beginning of a detail, and those of kubedrill's other probes.
+_OWN_WORDS = (
+    (re.compile(r"^answered\s(?=\d)"), "returned "),
+    (re.compile(r"^a\swrong\sanswer:"), "a wrong response:"),
+)
 
 
 @dataclass(frozen=True)
@@ -112,13 +115,11 @@ class PodSamples:
         overhead: share of one core that the program used for each probe, 0 to 1.
         noise: lines that are not samples, such as errors or a panic. If there are any, the probes
             are inconclusive.
-        version: the program's version. Version 1 added modes of requests, and 2 methods and bodies.
     """
 
     probes: dict[str, tuple[Sample, ...]]
     overhead: float
     noise: tuple[str, ...]
-    version: int = 0
 
 
 def build_arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
@@ -141,11 +142,7 @@ def build_secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
 
 
 def build_environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
-    """Return the container's `envFrom` for the Secret, and its `env` with the API probes.
-
-    The API probes are passed in a variable because older versions of the program do not know them.
-    Those versions ignore a variable, but would exit on an unknown argument.
-    """
+    """Return the container's `envFrom` for the Secret, and its `env` with the API probes."""
     fields: dict[str, Any] = {}
     if build_secret(probes):
         fields["envFrom"] = [{"secretRef": {"name": SECRET}}]
@@ -290,7 +287,6 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     noise: list[str] = []
     # For each start of the program: the share of a core that it last reported for one probe.
     overheads: dict[float, float] = {}
-    version = 0
     for stream, text in unwrap_cri_lines(lines):
         try:
             record = json.loads(text) if stream == "stdout" else None
@@ -300,7 +296,6 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
             elif record:
                 sample = _to_sample(record, started_wall)
                 samples_by_probe.setdefault(record["lane"], []).append(sample)
-                version = max(version, _read_version(record))
             elif text:
                 noise.append(text)
         except (ValueError, KeyError, TypeError, ZeroDivisionError):
@@ -311,7 +306,6 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
         probes={name: tuple(samples) for name, samples in samples_by_probe.items()},
         overhead=max(overheads.values(), default=0.0),
         noise=tuple(_QUOTED_ARGUMENT.sub("", without_url(text)) for text in noise),
-        version=version,
     )
 
 
@@ -322,15 +316,10 @@ def _compute_overhead(cpu_report: Mapping[str, Any]) -> float:
     return share
 
 
-def _read_version(record: Mapping[str, Any]) -> int:
-    # Version 1 of the program does not report its version, but has the field 'mode'.
-    implied_version = 1 if "mode" in record else 0
-    version: int = record.get("version", implied_version)
-    return version
-
-
 def _to_sample(record: Mapping[str, Any], started_wall: float) -> Sample:
-    detail = stored_words.modernize(without_url(record["detail"]))
+    detail = without_url(record["detail"])
+    for beginning, replacement in _OWN_WORDS:
+        detail = beginning.sub(replacement, detail)
     start = record["start"] - started_wall
     end = record["end"] - started_wall
     return Sample(start, end, record["outcome"], detail, record.get("failure", ""))

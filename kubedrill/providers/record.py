@@ -1,7 +1,6 @@
 """Read and write the record of a cluster: its settings, API endpoint and unfinished tasks.
 
-The record is stored as the cluster's metadata. All releases use the same keys and values, so older
-clusters need no migration.
+The record is stored as the cluster's metadata. config/stored_settings.py migrates its settings.
 """
 
 from __future__ import annotations
@@ -14,6 +13,7 @@ from kubedrill.config.parts import Parts, from_json, to_json
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
 from kubedrill.providers.base import Provider, Resizable
+from kubedrill.system import formats
 
 # A long operation. It is recorded before it begins and cleared when it ends, so that an
 # interruption is noticed. Its "subject" is what it works on: a checkpoint, a version or a node.
@@ -23,7 +23,7 @@ Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 SPEC = "spec"  # the settings, as JSON
 VERSION = "version"  # the exact Kubernetes version
 SOURCE = "source"  # what the first nodes were built from: 'modules' (Go source) or 'packages'
-PARTS = "parts"  # the nodes' components and versions, as JSON; older releases ignore this key
+PARTS = "parts"  # the nodes' components and versions, as JSON
 
 # The API endpoint as this machine reaches it.
 PORT = "api-port"
@@ -141,8 +141,9 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
     """Parse a cluster's stored strings into a record. `name` is used only in the error.
 
     Raises:
-        KubedrillError: the cluster was not created by `up`.
+        KubedrillError: a newer kubedrill created the cluster, or `up` did not.
     """
+    formats.pop_number(dict(stored), f"the record of the cluster '{name}'")
     if SPEC not in stored or PORT not in stored:
         raise KubedrillError(
             f"the cluster '{name}' was not created by `invoke up`",

@@ -23,6 +23,7 @@ from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.results import old_rehearsals, run_files
 from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
+from kubedrill.system import formats
 
 FILE = "rehearsal.json"
 # A time span: its start and its end.
@@ -328,7 +329,7 @@ class Conditions:
         unsampled: by row, why a part of the run has no samples.
         nodes_down: by row, the time spans in which all nodes with its pods were down during a
             drill.
-        kept_connections: False if the cluster's probe is too old for keep-alive connections.
+        kept_connections: False in a stored run whose probe could not keep a connection alive.
         interval: seconds between two requests that the user wanted; 0 in older runs.
         unwatched: the times in which changes of pods went unseen.
         throttled: like `waits`, but with the seconds in which a CPU limit throttled the nodes.
@@ -463,6 +464,7 @@ def load(directory: Path) -> Evidence:
     """Return the evidence of a run."""
     content = json.loads((directory / FILE).read_text())
     try:
+        formats.pop_number(content, FILE)
         old_rehearsals.upgrade_evidence(content)
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"{FILE} lacks a part") from error

@@ -18,7 +18,6 @@ from itertools import pairwise
 
 from kubedrill.config.versions import minor_of
 from kubedrill.host.cpu import DISTURBED_SHARE
-from kubedrill.results import stored_words
 from kubedrill.results.history import Record
 
 # The maximum and the minimum number of earlier values for a comparison.
@@ -157,9 +156,7 @@ def series(records: Iterable[Record]) -> list[Series]:
     for record in records:
         if record.verdict == "inconclusive":
             continue
-        for figure, value in record.trend_figures.items():
-            # Older records may name the same figure in older words.
-            name = stored_words.modernize(figure)
+        for name, value in record.trend_figures.items():
             minor = minor_of(record.kubernetes)
             key = Key(record.machine, record.name, record.cluster, name, minor)
             point = Point(record.at, value, record.verdict, record.kubernetes, record.stolen)

@@ -28,8 +28,8 @@ from kubedrill.report.timeline import (
     rehearsed_events,
     timeline,
 )
-from kubedrill.results import probe_names, stored_words
-from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step
+from kubedrill.results import probe_names
+from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step, name_phase
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.program_name import adapt_hints
 
@@ -142,7 +142,7 @@ def _environment() -> Environment:
         "seconds": formatting.seconds,
         "moment": formatting.moment,
         "calendar": formatting.calendar,
-        "current": stored_words.modernize,
+        "phase": name_phase,
     }
     return environment
 
@@ -226,7 +226,7 @@ def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
 
 def _list_properties(run: Run) -> list[tuple[str, str]]:
     # Trends identify the software components of the nodes by a fingerprint.
-    parts = stored_words.modernize(", ".join(part.describe() for part in run.software.parts))
+    parts = ", ".join(replace(part, name=part.title).describe() for part in run.software.parts)
     parts_text = f"{parts}; in trends: parts={fingerprint(run.software.parts)}"
     properties = [
         ("Drill", run.drill),

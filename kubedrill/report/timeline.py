@@ -19,9 +19,8 @@ from kubedrill.report.formatting import milliseconds, moment, seconds, shortened
 from kubedrill.report.history_rows import Condition, HistoryRow
 from kubedrill.report.segments import OUTCOMES_WORST_FIRST, Segment, segments
 from kubedrill.report.summary import on_purpose
-from kubedrill.results import stored_words
 from kubedrill.results.observed import ClusterHistory
-from kubedrill.results.run import FaultSpan, Outcome, Phase, ProbeFigures, Run, Sample
+from kubedrill.results.run import FaultSpan, Outcome, Phase, ProbeFigures, Run, Sample, name_phase
 
 # Row heights and margins, in pixels. A wide screen has a row's labels beside its bars, and a narrow
 # screen has them above.
@@ -119,7 +118,7 @@ def draw_other_probes(
     rows: list[_Row] = []
     probes = [name for name, _, _ in pair_probes_with_figures(run) if name not in drawn]
     merged = _add_probes(rows, run, samples, probes)
-    phases = [replace(phase, name=stored_words.modernize(phase.name)) for phase in run.phases]
+    phases = [replace(phase, name=name_phase(phase.name)) for phase in run.phases]
     rows.append(_draw_phases("Phases", "phases", phases, len(rows)))
     event_marks = _draw_events(run, len(rows))
     rows.append(_Row("Cluster events", str(len(run.events) or "none"), [event_marks]))

@@ -21,6 +21,7 @@ from pydantic import AwareDatetime, Field, TypeAdapter
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import TimeAndLoad
+from kubedrill.results import old_history
 from kubedrill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import paths
 from kubedrill.system.masking.masks import HOSTS, SECRETS
@@ -236,11 +237,12 @@ def parse_run(line: str) -> Record | None:
     """
     try:
         content = json.loads(line)
+        old_history.migrate(content)
         record: Record = _build_adapter(Record).validate_python(content)
         # A time without an equivalent in UTC, such as late in the year 9999, cannot be drawn.
         moment = datetime.fromisoformat(record.at)
         moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except (ValueError, OverflowError, AttributeError, KeyError):
         return None
     return record if content.get("schema") == SCHEMA else None
 

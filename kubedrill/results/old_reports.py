@@ -1,33 +1,64 @@
-"""Upgrade the report.json of an older release to the current keys, when it is loaded."""
+"""Migrate report.json and the samples of a run, when they are loaded.
+
+In format 1, keys were added over time, and some values are only in sentences. Format 2 has them
+all. The words of a report are never changed, since they hold the user's names.
+"""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Any
 
-from kubedrill.results import old_rehearsals
+from kubedrill.results import old_rehearsals, old_requirements
+from kubedrill.results.run import Sample
+from kubedrill.system import formats
+
+FORMAT = 2
+# Matches the reason that versions up to 0.1 gave for probes with few or late samples. The current
+# rules widen the bounds of outages instead.
+_SAMPLING_REASON = re.compile(
+    r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)"
+)
+_BUSY_EXCUSE_END = "too busy for a verdict on this"
+# The detail of samples that were saved while the sending pod's node was down, without any request.
+_INVENTED_FAILURE = "the pod's own node is down"
+_HTTP_ERROR = re.compile(r"answered\s(\d+)")
 
 
-def upgrade(report: dict[str, Any]) -> None:
-    """Add the missing keys to a parsed report, in place."""
+def migrate(report: dict[str, Any]) -> None:
+    """Bring a parsed report to the current format, in place, and remove its number."""
+    if formats.pop_number(report, "the report", newest=FORMAT) == FORMAT:
+        return
+    for key in ("cells", "with_fixes"):
+        if key in report:
+            report[key] = list(map(old_rehearsals.upgrade_cell, report[key]))
+    # A baseline may be cut down to its cells.
+    if not report.keys() >= {"verdict", "reason", "requirements"}:
+        return
     if "by_cells" not in report:
         report["by_cells"] = old_rehearsals.is_decided_by_cells(report)
-    for key in ("cells", "with_fixes"):
-        report[key] = list(map(old_rehearsals.upgrade_cell, report.get(key, ())))
-    for requirement in report["requirements"]:
-        _migrate_rule(requirement)
     if "bare_reason" not in report:
         _migrate_sentences(report)
+    reason = report["bare_reason"] if report.get("notes") else report["reason"]
+    for requirement in report["requirements"]:
+        old_requirements.upgrade(requirement)
+    if report.get("by_requirements") is None:
+        report["by_requirements"] = _is_decided_by_requirements(reason, report["requirements"])
+    if report["verdict"] == "inconclusive" and not report.get("cause"):
+        has_broken_off = reason == report.get("ended")
+        report["cause"] = "other" if has_broken_off else _move_excuses(reason, report)
 
 
-def _migrate_rule(requirement: dict[str, Any]) -> None:
-    """Move a requirement's state from its rule, where older versions stored it, to its fields."""
-    rule = requirement["rule"]
-    for key in ("excuse", "proven"):
-        if key in rule:
-            requirement[key] = rule.pop(key)
-    cause = rule.pop("cause", "other")
-    if not rule.pop("decided", True):
-        requirement["undecided"] = cause
+def migrate_samples(samples: Iterable[Sample]) -> Iterator[Sample]:
+    """Yield stored samples as a probe would give them today."""
+    for sample in samples:
+        http_error = _HTTP_ERROR.fullmatch(sample.detail)
+        if http_error:
+            yield replace(sample, detail=f"returned {http_error[1]}")
+        elif sample.detail != _INVENTED_FAILURE:
+            yield sample
 
 
 def _migrate_sentences(run: dict[str, Any]) -> None:
@@ -44,3 +75,31 @@ def _migrate_sentences(run: dict[str, Any]) -> None:
     run["bare_reason"] = reason if notes else ""
     failure_notes = [note for note in notes if note.startswith("failed requests in the whole run")]
     run["failed_requests"] = failure_notes[0] if failure_notes else ""
+
+
+def _is_decided_by_requirements(reason: str, requirements: Iterable[dict[str, Any]]) -> bool:
+    """Return whether nothing remains of a reason without the texts of the unmet requirements."""
+    rest = reason
+    for requirement in requirements:
+        if not requirement["ok"]:
+            rest = rest.replace(f"{requirement['text']}: {requirement['measured']}", "")
+            rest = rest.replace(f" ({requirement.get('excuse', '')})", "")
+    names_a_requirement = rest != reason
+    other_reasons = rest.replace("not met:", "").strip("; ")
+    return names_a_requirement and not other_reasons
+
+
+def _move_excuses(reason: str, run: dict[str, Any]) -> str:
+    """Give each requirement its excuse in 'TEXT: MEASURED (EXCUSE); ...'. Return the cause."""
+    other_reasons = reason.split("; ")
+    causes = set()
+    for requirement in run["requirements"]:
+        opening = f"{requirement['text']}: {requirement['measured']} ("
+        for part in [part for part in other_reasons if part.startswith(opening)]:
+            other_reasons.remove(part)
+            excuse = part.removeprefix(opening).removesuffix(")")
+            cause = "busy" if excuse.endswith(_BUSY_EXCUSE_END) else "other"
+            requirement.update(ok=False, undecided=cause, excuse=excuse)
+            causes.add(cause)
+    is_about_samples = all(map(_SAMPLING_REASON.fullmatch, other_reasons))
+    return "busy" if is_about_samples and "other" not in causes else "other"

@@ -1,17 +1,9 @@
-"""Recover values that old reports stored only inside English sentences.
-
-Reports up to commit 8726b058 lack `Requirement.found` and some other fields. Each function here
-returns the stored field if it exists, and otherwise parses the sentence.
-"""
+"""Recover the values that the requirements in a report of format 1 have only in sentences."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from typing import Any
-
-from kubedrill.results import stored_words
-from kubedrill.results.run import Requirement, Run
 
 # Patterns whose first group is the reason why a requirement is undecided.
 _DOUBT_PATTERNS = (
@@ -32,58 +24,59 @@ _VALUE_PATTERNS = {
 }
 
 
-def read_found(requirement: Requirement) -> Mapping[str, Any]:
-    """Return `Requirement.found`, also for an old report; empty if its words do not tell."""
-    if requirement.found or requirement.kind not in _VALUE_PATTERNS:
-        return requirement.found
-    match = re.match(
-        _VALUE_PATTERNS[requirement.kind], stored_words.modernize(requirement.measured)
-    )
+def upgrade(requirement: dict[str, Any]) -> None:
+    """Add the missing fields to a parsed requirement, in place."""
+    _move_state_from_rule(requirement)
+    if requirement.get("found"):
+        return
+    kind = requirement["rule"].get("kind", "")
+    values = _read_values(kind, requirement["text"], requirement["measured"])
+    requirement["found"] = values
+    # A requirement whose values cannot be read is shown in its stored words, with the doubt.
+    is_shown_as_stored = kind in _VALUE_PATTERNS and not values
+    if requirement.get("undecided") and not requirement.get("excuse") and not is_shown_as_stored:
+        requirement["excuse"] = _read_doubt(requirement["measured"])
+        if requirement["excuse"]:
+            values["doubt"] = "few"  # all these doubts are about samples
+
+
+def _move_state_from_rule(requirement: dict[str, Any]) -> None:
+    rule = requirement["rule"]
+    for key in ("excuse", "proven"):
+        if key in rule:
+            requirement[key] = rule.pop(key)
+    cause = rule.pop("cause", "other")
+    if not rule.pop("decided", True):
+        requirement["undecided"] = cause
+
+
+def _read_values(kind: str, text: str, measured: str) -> dict[str, Any]:
+    """Return `Requirement.found`; empty if the words do not tell."""
+    match = re.match(_VALUE_PATTERNS[kind], measured) if kind in _VALUE_PATTERNS else None
     if match is None:
         return {}
     values: dict[str, Any] = {}
-    for key, text in match.groupdict().items():
+    for key, value in match.groupdict().items():
         # These three values are lists of strings. All other values are numbers.
         if key in ("lanes", "titles", "sleeps"):
-            values[key] = [text]
+            values[key] = [value]
         else:
-            values[key] = float(text.replace(",", "")) if text else None
-    if requirement.kind == "latency" and values["measured"]:
+            values[key] = float(value.replace(",", "")) if value else None
+    if kind == "latency" and values["measured"]:
         values["measured"] /= 1000  # from milliseconds
     # This kind has the text 'SUBJECT within LIMIT s'.
-    if requirement.kind == "within":
-        subject, _, limit = requirement.text.rpartition(" within ")
-        if not subject:
+    if kind == "within":
+        parts = re.fullmatch(r"(.+) within ([\d.]+) s", text, flags=re.DOTALL)
+        if parts is None:
             return {}
-        values["what"] = subject
-        values["limit"] = float(limit.removesuffix(" s"))
+        values["what"] = parts[1]
+        values["limit"] = float(parts[2])
     return values
 
 
-def read_doubt(requirement: Requirement) -> str:
-    """Return why a requirement is undecided; '' if that is unknown."""
-    # A requirement with `found` is in the current format, in which `excuse` is the reason.
-    if requirement.excuse or requirement.found:
-        return requirement.excuse
+def _read_doubt(measured: str) -> str:
     for pattern in _DOUBT_PATTERNS:
-        match = re.search(pattern, requirement.measured)
+        match = re.search(pattern, measured)
         if match:
             return match[1]
     return ""
-
-
-def is_decided_by_requirements(run: Run) -> bool:
-    """Return whether unmet requirements alone explain a run's verdict (`Run.by_requirements`)."""
-    if run.by_requirements is not None:
-        return run.by_requirements
-    reason = run.bare_reason
-    # Remove the text of each unmet requirement from the verdict's reason. If nothing else remains,
-    # the requirements decided the verdict.
-    rest = reason
-    for requirement in run.requirements:
-        if not requirement.ok:
-            rest = rest.replace(f"{requirement.text}: {requirement.measured}", "")
-            rest = rest.replace(f" ({requirement.excuse})", "")
-    names_a_requirement = rest != reason
-    other_reasons = rest.replace("not met:", "").strip("; ")
-    return names_a_requirement and not other_reasons

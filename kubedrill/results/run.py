@@ -33,6 +33,12 @@ Window = tuple[float, float]
 # The prefix of the names of probes that call one of the user's Services.
 USER_PROBE_PREFIX = "own-"
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
+_PHASE_TITLES = {"assumptions": "preparation", "converge": "recovery"}
+
+
+def name_phase(phase: str) -> str:
+    """Return the name under which people see one of PHASES."""
+    return _PHASE_TITLES.get(phase, phase)
 
 
 @dataclass(frozen=True)
@@ -164,7 +170,7 @@ class Requirement:
         excuse: why something other than the cluster may be to blame for the missed limit.
         proven: whether the requirement is certainly not met, so that neither a busy host nor late
             samples can explain the result.
-        found: the values in `measured`, as data. Read them with `old_requirements.read_found`.
+        found: the values in `measured`, as data.
     """
 
     text: str
@@ -614,12 +620,10 @@ class Run:
         targets: for each node that a fault targeted, why it was chosen.
         facts: named values that the drill has recorded for the report.
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples
-            prevent a verdict, otherwise 'other'. Empty for runs that passed or failed, and in
-            reports of older versions.
+            prevent a verdict, otherwise 'other'. Empty for runs that passed or failed.
         overload: what overloaded the host, if `cause` is 'busy' and that is known.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
-        by_requirements: whether requirements alone explain a verdict other than passed; None in
-            older reports.
+        by_requirements: whether requirements alone explain a verdict other than passed.
         remarks: the notes, apart from that on failed requests.
         failed_requests: the note on failed requests that the reason does not name; '' if none.
         background: the notes that only explain. The terminal prints them with `--verbose`.
@@ -647,7 +651,7 @@ class Run:
     cause: Cause = ""
     overload: Overload = ""
     lanes_in_reason: tuple[str, ...] = ()
-    by_requirements: bool | None = None
+    by_requirements: bool = False
     remarks: tuple[str, ...] = ()
     failed_requests: str = ""
     background: tuple[str, ...] = ()

@@ -13,9 +13,11 @@ from typing import Any, get_args, get_origin, get_type_hints
 from kubedrill.config.parts import from_plain
 from kubedrill.results import old_reports
 from kubedrill.results.run import Run, Sample
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 from kubedrill.system.masking.masks import SECRETS
 
+# For programs that read a report. It rises only if a key goes or changes its meaning, whereas the
+# format tells kubedrill what to migrate.
 SCHEMA = 1
 FILE = "report.json"
 
@@ -117,7 +119,7 @@ _REQUIRED_TYPES: Mapping[str, type | tuple[type, ...]] = {
 
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a directory, and return that file's path."""
-    content: dict[str, object] = {"schema": SCHEMA}
+    content: dict[str, object] = {"schema": SCHEMA, formats.KEY: old_reports.FORMAT}
     for key, attribute in _ATTRIBUTES.items():
         value = attrgetter(attribute)(run)
         if value or key not in _OPTIONAL_KEYS or (key == "by_cells" and run.is_rehearsal):
@@ -139,15 +141,17 @@ def load(folder: Path) -> Run:
 
     Raises:
         OSError: the file cannot be read.
-        ValueError: the file is no report, or has another schema.
+        ValueError: the file is no report, or a newer kubedrill wrote it.
     """
     text = (folder / FILE).read_text()
     try:
         content = json.loads(text)
-        if not isinstance(content, dict) or content.pop("schema", None) != SCHEMA:
+        if not isinstance(content, dict):
+            raise TypeError("it is no JSON object")
+        old_reports.migrate(content)
+        if content.pop("schema", None) != SCHEMA:
             raise ValueError(f"{folder}: {FILE} is not of schema {SCHEMA}")
         _check_types(content)
-        old_reports.upgrade(content)
         return _build_run(content)
     except (AttributeError, LookupError, RecursionError, TypeError) as error:
         raise ValueError(f"{folder}: {FILE} is no report of a run: {error}") from error
@@ -226,4 +230,4 @@ def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
             break
         except TypeError as error:
             raise ValueError(f"{folder}: a line of {probe} is no sample: {error}") from error
-    return tuple(samples)
+    return tuple(old_reports.migrate_samples(samples))

@@ -31,8 +31,6 @@ HOME = "/var/lib/kubedrill-runbook"
 _WITNESS = "witness.py"
 LOOKOUT = "lookout.py"
 _UNIT_DIRECTORY = "/etc/systemd/system"
-# Nodes that an older kubedrill created lack this file, and cannot reboot as a server does.
-_LOGIND_CONFIG_FILE = "/etc/systemd/logind.conf.d/container.conf"
 # The Debian revision of the official Kubernetes packages (1.34.3-1.1), in all but a few releases.
 PACKAGE_REVISION = "1.1"
 _FETCHED_PACKAGES = "gpg openssh-server python3 python3-apt python3-debian python3-kubernetes rsync"
@@ -185,18 +183,11 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
 
 
 def _require_guardable(cluster: Cluster) -> None:
-    """Raise FaultRefused if the network plugin or the nodes of a cluster do not suit a runbook."""
+    """Raise FaultRefused if the network plugin of a cluster does not suit a runbook."""
     gap = gaps.find_gap(cluster.spec, cluster.nodes)
     if gap:
         message = f"{gap} that confines a runbook"
         raise FaultRefused(message, todo=["leave out the setting network, to use flannel"])
-    for node in cluster.nodes:
-        file_test = node.run(["test", "-e", _LOGIND_CONFIG_FILE], check=False, show=False)
-        if file_test.status != 0:
-            message = (
-                f"an older kubedrill created {node.name}, which cannot reboot as a server does"
-            )
-            raise FaultRefused(message, todo=["leave out --name, to get a new cluster"])
 
 
 def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:

@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill.application import secret_objects
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import logs, status
+from kubedrill.clusters.health import logs, node_age, status
 from kubedrill.config import reach
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
@@ -112,8 +112,8 @@ class Caretaker:
         """Remove what earlier runs left, and find out which namespaces are the user's.
 
         Raises:
-            KubedrillError: the user has a namespace with the name of the drill's, or the API does
-                not respond.
+            KubedrillError: the user has a namespace with the name of the drill's, the API does
+                not respond, or the nodes are too old.
             NamespaceStuck: a namespace of an earlier run stays Terminating.
             Busy: another run is measuring the cluster.
         """
@@ -128,8 +128,9 @@ class Caretaker:
         self._own_namespaces = [name for name in _NAMESPACES if name not in user_namespaces]
         terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
         self._clear_leftovers(lab, terminating)
-        dns_placement.spread(lab)
         nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
+        node_age.require_current(self.cluster.spec.name, nodes)
+        dns_placement.spread(lab)
         parallel.each(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes)
         if manifest.NAMESPACE in self._own_namespaces:
             _create_probe_namespace(lab)

@@ -16,7 +16,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.load import HostLoad, LoadLog
-from kubedrill.judge.saved import SavedEvidence, restore_excuses
+from kubedrill.judge.saved import SavedEvidence, is_final
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.judge.writes import WritesCheck, lost_writes
@@ -28,9 +28,6 @@ from kubedrill.results.run import ProbeFigures, Restored, Run, Sample, Window
 # The name of the file with the host's CPU load during a run. Runs of commit b2230a5d and older lack
 # it.
 LOAD_FILE = "load.json"
-# Earlier releases saved failed samples with this detail while the sending pod's node was down. No
-# request was sent then, so these samples are dropped.
-_INVENTED_FAILURE = "the pod's own node is down"
 
 
 def rejudge(folder: Path) -> tuple[Run, Run]:
@@ -39,12 +36,10 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     How the drill's function ended, and what it observed in the cluster, stay unchanged.
     """
     saved, samples = read(folder)
-    requirements, is_final = restore_excuses(saved)
-    with_excuses = replace(saved, requirements=tuple(requirements))
-    new_run = recalculate(with_excuses, samples, folder)
+    new_run = recalculate(saved, samples, folder)
     # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
     # that of a rehearsal, which may come from another run's requirements.
-    if not is_final and not saved.is_rehearsal:
+    if not is_final(saved) and not saved.is_rehearsal:
         new_run = _with_new_verdict(new_run)
     new_run = notes.note_failed_requests(new_run)
     run_files.save(new_run, folder)
@@ -88,10 +83,7 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
         for probe in saved.lanes:
             # A run that ended before a pod's log was read has no samples of that pod's probes.
             if run_files.samples_file(folder, probe.name).exists():
-                stored = run_files.read_samples(folder, probe.name)
-                samples[probe.name] = tuple(
-                    sample for sample in stored if sample.detail != _INVENTED_FAILURE
-                )
+                samples[probe.name] = run_files.read_samples(folder, probe.name)
     except (OSError, ValueError) as error:
         raise KubedrillError(
             f"the run in {folder} cannot be judged again",

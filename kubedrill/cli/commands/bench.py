@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from kubedrill.bench import compare, images, machine, measure, peer, user_commands
+from kubedrill.bench import application, compare, images, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, format_percent
 from kubedrill.bench.kind import clusters, image
@@ -16,7 +16,6 @@ from kubedrill.clusters import cluster
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.results import stored_words
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console, fail
 
@@ -224,7 +223,8 @@ def _print_side_by_side(
 
 
 def _print_machine(console: Console, description: Mapping[str, str]) -> None:
-    facts = [stored_words.modernize(f"{key} {value}") for key, value in description.items()]
+    # The value of 'engine' begins with its name.
+    facts = [value if key == "engine" else f"{key} {value}" for key, value in description.items()]
     console.line("; ".join(facts))
 
 
@@ -284,4 +284,5 @@ def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
 
 
 def _print_table(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    console.table(titles, [[stored_words.modernize(cell) for cell in row] for row in rows])
+    stored, shown = application.TOTAL_FIGURE_NAME, application.TOTAL_FIGURE_TITLE
+    console.table(titles, [[cell.replace(stored, shown) for cell in row] for row in rows])

@@ -12,7 +12,6 @@ from kubedrill.clusters.health import outage
 from kubedrill.config import spec
 from kubedrill.config.parts import fingerprint
 from kubedrill.errors import InvalidSpec
-from kubedrill.results import stored_words
 from kubedrill.system import live_line
 from kubedrill.terminal.console import Console, raw
 
@@ -76,9 +75,8 @@ def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
     console.line(f"\nParts of the nodes (in trends: parts={fingerprint(named_cluster.parts)})")
     rows = []
     for part in named_cluster.parts:
-        name = stored_words.modernize(part.name)
         short_digest = part.digest[:19]  # "sha256:" and 12 digits
-        rows.append((name, part.version or "-", part.describe_origin(), short_digest or "-"))
+        rows.append((part.title, part.version or "-", part.describe_origin(), short_digest or "-"))
     console.table(("part", "version", "origin", "digest"), rows)
 
 

@@ -15,7 +15,6 @@ from kubedrill.host.doctor import DoctorFinding, exit_code
 from kubedrill.loading.spec_loader import load as load_spec
 from kubedrill.remote import doctor, hosting, rights
 from kubedrill.remote.login import Login
-from kubedrill.results import stored_words
 from kubedrill.terminal.console import Console, note, raw
 from kubedrill.terminal.program_name import adapt_hints
 
@@ -67,7 +66,8 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
 
 def _name_subject(finding: DoctorFinding) -> str:
     """Return the name of a row. In JSON, the names keep their words."""
-    return engine.name() if finding.name == "engine" else stored_words.modernize(finding.name)
+    titles = {"engine": engine.name(), "rights": "permissions", "lanes": "probes"}
+    return titles.get(finding.name, finding.name)
 
 
 def print_rbac(

@@ -26,9 +26,12 @@ from kubedrill.faults.model import (
     parse_cluster_undo,
     to_data,
 )
+from kubedrill.system import formats
 from kubedrill.system.locks import Owner
 
 _SUFFIX = ".json"
+# Entries of format 1 may hold steps with known bugs, which older_entries.py replaces.
+FORMAT = 2
 
 
 @dataclass(frozen=True)
@@ -53,6 +56,7 @@ class Entry:
     owner: Owner
     at: float
     whole: ClusterUndo | None = None
+    format: int = FORMAT
 
     @property
     def id(self) -> str:
@@ -70,6 +74,7 @@ class Entry:
     def from_json(cls, text: str) -> Entry:
         data: Any = json.loads(text)
         try:
+            format_number = formats.pop_number(data, "this entry of the journal", newest=FORMAT)
             process = data["owner"]
             owner = Owner(int(process["pid"]), int(process["started"]), str(process["boot"]))
             return cls(
@@ -81,9 +86,10 @@ class Entry:
                 healed=parse_checks(data["healed"]),
                 owner=owner,
                 at=float(data["at"]),
-                whole=parse_cluster_undo(data.get("whole")),  # older versions wrote none
+                whole=parse_cluster_undo(data.get("whole")),
+                format=format_number,
             )
-        except (KeyError, TypeError) as error:
+        except (AttributeError, KeyError, TypeError) as error:
             raise ValueError(f"not a journal entry: {type(error).__name__} {error}") from error
 
 

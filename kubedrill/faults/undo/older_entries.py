@@ -1,4 +1,4 @@
-"""Update a stored undo that an older release of kubedrill wrote, before it is run.
+"""Migrate a journal entry of format 1. That needs its cluster, so it is done before the undo.
 
 Such an undo may hold shell commands with known bugs. They are recognized by their script, which is
 the last argument of `sh -c SCRIPT`.
@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TypeVar
 
 from kubedrill.faults.control_plane import etcd
 from kubedrill.faults.model import Action, Check, ClusterView, Command
+from kubedrill.faults.undo.journal import FORMAT, Entry
 from kubedrill.faults.undo.steps import KeepEdits, RunsAsWritten
 from kubedrill.kube.components import static_manifest
 
@@ -25,6 +27,14 @@ _OLD_RESTORE = re.compile(
     r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manifests/([a-z-]+)\.yaml"
 )
 _Step = TypeVar("_Step", Action, Check)
+
+
+def migrate(cluster: ClusterView, entry: Entry) -> Entry:
+    """Return an entry in the current format."""
+    if entry.format == FORMAT:
+        return entry
+    undo = tuple(update_undo(cluster, entry.undo, entry.mark))
+    return replace(entry, undo=undo, healed=tuple(map(_update_check, entry.healed)), format=FORMAT)
 
 
 def update_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[Action]:
@@ -41,11 +51,11 @@ def update_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list
             actions.append(
                 KeepEdits(action.node, path, saved_copy, written="", mark=mark, merges=False)
             )
-        actions.append(update_check(action))
+        actions.append(_update_check(action))
     return actions
 
 
-def update_check(step: _Step) -> _Step | RunsAsWritten:
+def _update_check(step: _Step) -> _Step | RunsAsWritten:
     """Replace the outdated check of a component's flags. Return any other step unchanged."""
     old_check = _match_script(_OLD_FLAG_CHECK, step)
     if old_check:

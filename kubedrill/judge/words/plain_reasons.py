@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 
-from kubedrill.results import stored_words
 from kubedrill.system import connection_errors, wait_words
 
 # Matches the timeout message of `wait.until`, with the prefixes that its callers add.
@@ -37,7 +36,7 @@ def reword_reason(reason: str) -> str:
     timed_out = _TIMED_OUT.match(reason)
     if timed_out is None:
         return reason
-    awaited = stored_words.modernize(timed_out["awaited"])
+    awaited = timed_out["awaited"]
     is_noun_phrase = awaited.startswith(_NOUN_PHRASES)
     wait = (
         f"waiting for {awaited}" if is_noun_phrase else wait_words.describe_wait_for_state(awaited)

@@ -19,8 +19,7 @@ from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import EXPECTATION
 from kubedrill.judge.words import plain_reasons
-from kubedrill.results import probe_names, stored_words
-from kubedrill.results.old_requirements import read_doubt, read_found
+from kubedrill.results import probe_names
 from kubedrill.results.run import (
     USER_PROBE_PREFIX,
     Gap,
@@ -71,9 +70,7 @@ def name_target(run: Run, probe: str) -> str:
     is_built_in = not probe.startswith(USER_PROBE_PREFIX)
     if is_built_in:
         title = titles.get(probe, probe)
-        return probe_names.DISPLAY_NAMES.get(probe) or shorten_nodes(
-            run, stored_words.modernize(title)
-        )
+        return probe_names.DISPLAY_NAMES.get(probe) or shorten_nodes(run, title)
     targets = {}
     for name, title in titles.items():
         if name.startswith(USER_PROBE_PREFIX):
@@ -128,7 +125,7 @@ def describe_requirement(run: Run, item: Requirement) -> str:
     else:
         measured = _describe_other_kind(run, item)
         count_suffix = ""
-    doubt = plain_reasons.reword_reason(read_doubt(item)) if item.state == "undecided" else ""
+    doubt = plain_reasons.reword_reason(item.excuse) if item.state == "undecided" else ""
     explanation = item.found.get("explanation")
     if explanation:
         return f"{measured}{count_suffix}; {explanation}"
@@ -358,12 +355,11 @@ def _describe_other_kind(run: Run, item: Requirement) -> str:
     controller_observations = controllers.read_observations([item])
     if controller_observations:
         return controller_observations[0].describe()
-    values = read_found(item)
+    values = item.found
     sentence = _describe_values(run, item, values) if values else ""
     if sentence or item.ok:
         return sentence or item.text
-    measured = stored_words.modernize(item.measured) if item.kind else item.measured
-    return f"expected: {item.text}; saw: {' '.join(measured.split())}"
+    return f"expected: {item.text}; saw: {' '.join(item.measured.split())}"
 
 
 def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:

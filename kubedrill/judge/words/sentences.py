@@ -16,7 +16,7 @@ from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_ou
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import describe_requirement as describe_requirement
 from kubedrill.judge.words.requirement_sentences import name_target as name_target
-from kubedrill.results import blocked, old_requirements
+from kubedrill.results import blocked
 from kubedrill.results.run import Requirement, Run
 
 
@@ -115,7 +115,7 @@ def _list_reasons(run: Run) -> list[str]:
         if controller_lines:
             return controller_lines
     missed = list_unmet(run)
-    if missed and old_requirements.is_decided_by_requirements(run):
+    if missed and run.by_requirements:
         return _describe_missed(run, missed)
     return _describe_stored_reason(run, missed)
 

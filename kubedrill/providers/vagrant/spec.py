@@ -15,6 +15,7 @@ from typing import Any, Literal
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Role
+from kubedrill.system import formats
 
 FILE = "cluster.json"
 # Prefix of the names of VMs and networks in the hypervisor.
@@ -111,10 +112,14 @@ def to_json(cluster: VmCluster, folder: Path) -> str:
 def from_json(text: str) -> VmCluster:
     """Return the cluster that `to_json` wrote."""
     try:
-        stored = json.loads(text)["kept"]
+        content = json.loads(text)
+        formats.pop_number(content, "the saved state of a cluster of VMs")
+        stored = content["kept"]
         vms = tuple(Vm(**vm) for vm in stored.pop("vms"))
         return VmCluster(**stored, vms=vms)
-    except (ValueError, KeyError, TypeError) as error:
+    except formats.NewerFormat:
+        raise
+    except (AttributeError, ValueError, KeyError, TypeError) as error:
         raise KubedrillError(
             "the saved state of a cluster of VMs cannot be read",
             evidence=[str(error)],

@@ -17,9 +17,10 @@ from kubedrill.judge.findings import controllers
 from kubedrill.judge.findings.controllers import ControllerRow, ReactionTime
 from kubedrill.judge.limits import DOWNTIME
 from kubedrill.rehearsal.evidence import GivenLimit
-from kubedrill.results import old_rehearsals
+from kubedrill.results import old_reports
 from kubedrill.results.run import Cell, Requirement
 from kubedrill.scenario.safeguards.stop_when import Limit
+from kubedrill.system import formats
 
 # The name in `--within` that stands for every row with ordinary requests.
 ALL_ROWS = "all"
@@ -101,8 +102,7 @@ def list_accepted_omissions(texts: Sequence[str]) -> tuple[str, ...]:
 def read_baseline(path: Path) -> tuple[Cell, ...]:
     """Return the cells in a report.json, or in the directory that holds it."""
     with _open_report(path) as report:
-        cells = map(old_rehearsals.upgrade_cell, report["cells"])
-        return TypeAdapter(tuple[Cell, ...]).validate_python(list(cells))
+        return TypeAdapter(tuple[Cell, ...]).validate_python(report["cells"])
 
 
 def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
@@ -131,7 +131,11 @@ def _open_report(path: Path) -> Iterator[dict[str, Any]]:
     todo = ["name the report.json of an earlier rehearsal, which --out keeps"]
     file = path / "report.json" if path.is_dir() else path
     try:
-        yield json.loads(file.read_bytes())
+        report = json.loads(file.read_bytes())
+        old_reports.migrate(report)
+        yield report
+    except formats.NewerFormat:
+        raise
     except OSError as error:
         problem = f"cannot read the baseline {path}: {error.strerror}"
         raise InvalidSpec(problem, todo=todo) from error

@@ -35,11 +35,10 @@ from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.installation import Installed
 from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import node_loss, pod_history, probe_log
+from kubedrill.rehearsal.play import node_loss, pod_history
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import EventNotPlayable, NotRecovered
-from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
 from kubedrill.results.probe_names import DISPLAY_NAMES
 from kubedrill.results.run import ProbeInfo, Sample
@@ -62,7 +61,6 @@ _LEAD_SECONDS = 1
 _REQUEST_TIMEOUT_SECONDS = 1
 # Seconds between probes of the API server. No event tests it, and each probe costs a TLS handshake.
 _API_INTERVAL_SECONDS = 1.0
-_OLD_PROBE_REASON = "the nodes of this cluster come from an older release of kubedrill"
 # Why a workload that does use the API was not measured. The others have no watch to lose.
 _CONTROLLER_GAPS = (NoEvidence.FORBIDDEN, NoEvidence.LATE, NoEvidence.RARE, NoEvidence.WAITING)
 # The samples that do not come from the probe pod: of the user's own clients, and of ready pods.
@@ -192,21 +190,11 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     adjustments.tune_probe_pod(lab, _list_lasting_services(installed))
     with installed.startup.explaining_failed_requests():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
-        _require_methods(lab, application)
         application.await_healthy("all Services respond")
     problems = application.await_slow_requests()
-    if problems and probe_log.read_version(lab) < probe_log.FIRST_VERSION_WITH_MODES:
-        raise Inconclusive(f"--slow needs a new cluster: {_OLD_PROBE_REASON}")
     if problems:
         allowed = f"a slow request may take {SLOW_TIMEOUT_SECONDS:g} s"
         raise Inconclusive(f"before any fault, {'; '.join(problems)} ({allowed})")
-
-
-def _require_methods(lab: Lab, application: Application) -> None:
-    """Raise if a request has a method or a body, but the cluster's probe is too old for that."""
-    has_methods = any(probe.method or probe.body for probe in application.rows.probes.values())
-    if has_methods and probe_log.read_version(lab) < probe_log.FIRST_VERSION_WITH_METHODS:
-        raise BrokenSource(f"a method or a body needs a new cluster: {_OLD_PROBE_REASON}")
 
 
 def _list_lasting_services(installed: Installed) -> list[Object]:
@@ -467,17 +455,11 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
         if has_drill:
             history = lab.monitor.recorder.read()
             down_times[row.service] += causes.list_times_without_pod(row.probe_name, history)
-    can_keep_connections = True
-    if any(row.kept_lane for row in rows):
-        can_keep_connections = probe_log.read_version(lab) >= probe_log.FIRST_VERSION_WITH_MODES
-    if not can_keep_connections:
-        lab.omit(f"kept connections are not measured: {_OLD_PROBE_REASON}", "kept-connections")
     return Conditions(
         slowdown=lab.cluster.slowdown,
         cpu=lab.monitor.cores.notes(),
         unsampled=unsampled,
         nodes_down={row.name: tuple(down_times[row.service]) for row in rows},
-        kept_connections=can_keep_connections,
     )
 
 

@@ -15,10 +15,6 @@ from kubedrill.system.wait import CheckResult
 
 # Lines for each probe that are read from the end of the log.
 _LINES_PER_PROBE = 40
-# The first version of the probe program that supports keep-alive connections and slow requests.
-FIRST_VERSION_WITH_MODES = 1
-# The first version that can send other HTTP methods than GET, and bodies.
-FIRST_VERSION_WITH_METHODS = 2
 
 
 def _read_log_tail(lab: Lab) -> str:
@@ -35,14 +31,6 @@ def read_newest(lab: Lab) -> dict[str, list[Sample]]:
     """Return the newest samples by probe name, sorted by their end. Times are the node's clock."""
     probes = in_pod.parse(_read_log_tail(lab).splitlines(keepends=True), 0.0).probes
     return {probe: sorted(probes[probe], key=lambda sample: sample.end) for probe in probes}
-
-
-def read_version(lab: Lab) -> int:
-    """Return the version of the probe program, which is part of the node image.
-
-    Callers must check it, because an old version silently ignores options that it does not know.
-    """
-    return in_pod.parse(_read_log_tail(lab).splitlines(keepends=True), 0.0).version
 
 
 def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:

@@ -13,7 +13,6 @@ from kubedrill.judge.requirements import EXPECTATION
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary.model import LimitRow, Mark
 from kubedrill.report.summary.on_purpose import IntendedOutage
-from kubedrill.results.old_requirements import read_found
 from kubedrill.results.run import Expectation, ProbeFigures, Requirement, Run, find_longest_window
 
 _MARKS: dict[str, Mark] = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
@@ -26,7 +25,7 @@ _MAX_WIDTH = 30
 def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None:
     """Return the row of a requirement; None if it was met, and has no figure."""
     mark = _MARKS[requirement.state]
-    values = read_found(requirement)
+    values = requirement.found
     figures = words.find_figures(run, requirement)
     if figures:
         return _build_request_row(run, requirement, figures)
@@ -107,7 +106,7 @@ def _build_request_row(run: Run, requirement: Requirement, figures: ProbeFigures
     """Return the row of a limit on the requests of a probe."""
     probe = figures.lane
     mark = _MARKS[requirement.state]
-    values = read_found(requirement)
+    values = requirement.found
     limit = requirement.rule.get("at_most", 0)
     if requirement.kind == "no-failure":
         return _make_row(run, probe, mark, _FAILED, f"{figures.bad} of {figures.samples}", "0")
@@ -124,7 +123,7 @@ def _build_duration_row(run: Run, requirement: Requirement, figures: ProbeFigure
     """Return the row of a limit on a probe's recovery time, or on its longest outage."""
     probe = figures.lane
     mark = _MARKS[requirement.state]
-    values = read_found(requirement)
+    values = requirement.found
     limit = requirement.rule.get("at_most", 0)
     if requirement.kind == RECOVERY_TIME:
         quantity = _RECOVERY

@@ -8,8 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Literal
 
-from kubedrill.results import stored_words
-from kubedrill.results.run import PHASES, Phase, Requirement, Step
+from kubedrill.results.run import PHASES, Phase, Requirement, Step, name_phase
 from kubedrill.system import live_line, wait_words
 from kubedrill.terminal.console import Detail, Passing, Waiting
 
@@ -75,7 +74,7 @@ class Narrator:
         self.phase = phase
         self._phase_start = self._now()
         self.awaited = ""
-        self._tell(Detail(f"-- {stored_words.modernize(phase)}"))
+        self._tell(Detail(f"-- {name_phase(phase)}"))
         self._on_change()
 
     def end(self) -> None:

@@ -28,8 +28,6 @@ _RECONNECT_SECONDS = 5
 # 15 s, an election in etcd restarts that time, and the other servers remove expired leases every 10
 # s (--endpoint-reconciler-type=lease). The last 7 s are for that election, and for kube-proxy.
 _STALE_ENDPOINT_SECONDS = 15 + 10 + 7
-# This many DNS samples take longer than any request's timeout, so by then each probe has a sample.
-_ENOUGH_DNS_SAMPLES = 20
 
 
 class ControllerProbes:
@@ -48,16 +46,9 @@ class ControllerProbes:
         self._ready_since = lab.read(self._read_ready_times)
         lab.monitor.api_servers = names(lab.control_planes())
 
-    @property
-    def _are_probes_running(self) -> bool:
-        """False once `await_watches` has found that the pod's binary is too old for the probes."""
-        return bool(self._lab.monitor.api_servers)
-
     def await_watches(self) -> None:
         """Wait until each API server has a watch with pings, so that a fault of any is noticed."""
         lab = self._lab
-        if not self._are_probes_running:
-            return
         required_probes = [READ_PROBE, PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE]
         had_earlier_fault = bool(lab.spans)
         if had_earlier_fault:
@@ -65,8 +56,6 @@ class ControllerProbes:
             required_probes = [PINGING_WATCH_PROBE]
 
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
-            if _is_binary_too_old(samples):
-                return True, "this probe has no watches"
             for probe in required_probes:
                 works, detail = _check_newest_sample(samples, probe)
                 # The detail of a watch's sample lists the API servers to which it is connected.
@@ -76,35 +65,26 @@ class ControllerProbes:
             return True, "all are open"
 
         with lab.quietly():
-            newest_samples = lab.assume(
+            lab.assume(
                 "a pod watches each API server", lab.monitor.read_newest_pod_samples, are_open
-            )
-        if _is_binary_too_old(newest_samples):
-            lab.monitor.api_servers = []
-            lab.omit(
-                "the API was not measured from pods: an older kubedrill created this cluster",
-                "pod-api",
             )
 
     def await_resumed(self, *, predicted: float | None = None) -> None:
         """Wait until all watches with pings report changes again."""
-        if self._are_probes_running:
-            self._lab.expect(
-                "a pod's watches with pings report changes again",
-                self._lab.monitor.read_newest_pod_samples,
-                lambda samples: _check_newest_sample(samples, PINGING_WATCH_PROBE),
-                within=self.NOTICED + 30,
-                predicted=predicted,
-                every=1,
-            )
+        self._lab.expect(
+            "a pod's watches with pings report changes again",
+            self._lab.monitor.read_newest_pod_samples,
+            lambda samples: _check_newest_sample(samples, PINGING_WATCH_PROBE),
+            within=self.NOTICED + 30,
+            predicted=predicted,
+            every=1,
+        )
 
-    def require_connections(self, *, between: Between, when: str) -> float | None:
+    def require_connections(self, *, between: Between, when: str) -> float:
         """Require that a pod's new connections stop failing in the time that the settings predict.
 
-        Return the seconds that this took; None if the cluster's probe cannot measure it.
+        Return the seconds that this took.
         """
-        if not self._are_probes_running:
-            return None
         return self._lab.require_recovery(
             READ_PROBE, _STALE_ENDPOINT_SECONDS, between=between, when=when
         )
@@ -112,8 +92,7 @@ class ControllerProbes:
     def require_resumed(self, *, between: Between, when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
         limit = self.NOTICED + _RECONNECT_SECONDS
-        if self._are_probes_running:
-            self._lab.require_downtime(PINGING_WATCH_PROBE, limit, between=between, when=when)
+        self._lab.require_downtime(PINGING_WATCH_PROBE, limit, between=between, when=when)
 
     def resumed_after(self) -> float:
         """Return the seconds from the first fault until all watches with pings worked again."""
@@ -142,12 +121,10 @@ class ControllerProbes:
         return next(filter(None, excuses), None)
 
     def explain(self, cause: str) -> None:
-        """Note why pods saw another outage than clients outside, if pods have used the API.
+        """Note why pods saw another outage than clients outside.
 
         Also note if a watch without pings still gets no events.
         """
-        if not self._are_probes_running:
-            return
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
         self._lab.background.append(explanation)
@@ -180,8 +157,3 @@ def _check_newest_sample(samples: dict[str, Sequence[Sample]], probe: str) -> Ch
         return False, "no sample yet"
     newest = samples[probe][-1]
     return newest.outcome == "ok", newest.detail
-
-
-def _is_binary_too_old(samples: dict[str, Sequence[Sample]]) -> bool:
-    """Return whether the pod's binary is too old to use the API. It takes some samples to tell."""
-    return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READ_PROBE not in samples

@@ -79,7 +79,7 @@ def _describe_unread(part: str) -> RunOmission:
 
 
 def _find_lacking(spec: ClusterSpec, *, survives: bool) -> dict[str, list[Edit]]:
-    lacking = spec.imported.list_lacking_edits()
+    lacking = {node: list(node_edits) for node, node_edits in spec.imported.lacking.items()}
     present = set()
     for node, node_edits in spec.imported.edits.items():
         if node in spec.node_keys():

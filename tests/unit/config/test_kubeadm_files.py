@@ -116,10 +116,6 @@ def test_encryption_stays_on_but_with_other_keys() -> None:
     assert "replaced the keys in encryption.yaml" in str(spec.imported.changes)
 
 
-def test_a_plain_cluster_is_stored_as_earlier_releases_read_it() -> None:
-    assert not {"imported", "extraVolumes", "patches"} & json.loads(load(None, {}).to_json()).keys()
-
-
 def test_a_changed_file_makes_another_cluster_and_a_moved_line_does_not(tmp_path: Path) -> None:
     directory = shutil.copytree(HARDENED.parent, tmp_path / "copy")
     file, existing = directory / HARDENED.name, ClusterSpec.from_json(load(HARDENED, {}).to_json())

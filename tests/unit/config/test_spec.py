@@ -523,10 +523,9 @@ def test_a_stored_cluster_opens_though_its_subnet_of_services_is_refused_today()
 
 
 def test_flags_that_are_given_once_are_stored_as_texts() -> None:
-    """A cluster's metadata is read by earlier versions, too."""
     text = load_mapping({"extraArgs": {"scheduler": {"v": "2"}}}, source="a").to_json()
     assert '"extraArgs":{"scheduler":{"v":"2"}}' in text
-    assert not [key for key in ("hostCluster", "network") if f'"{key}"' in text]
+    assert '"hostCluster"' not in text
 
 
 def test_the_full_spec_differs_from_the_default_in_every_key() -> None:

@@ -116,7 +116,7 @@ def test_an_older_report_gets_the_same_values(run: Run, more: list[str], tmp_pat
     assert load(tmp_path) == run
 
     content = json.loads(file.read_text())
-    for key in ("bare_reason", "failed_requests", "lanes_in_reason"):
+    for key in ("format", "bare_reason", "failed_requests", "lanes_in_reason"):
         content.pop(key, None)
     file.write_text(json.dumps(content))
     assert load(tmp_path) == run

@@ -68,14 +68,14 @@ def test_an_outage_without_a_limit_that_the_undo_ended_is_told_so() -> None:
     assert "was down for 8.3 s during node-failure, and did not recover before the undo" in said
 
 
-def test_the_version_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it() -> None:
+def test_the_log_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it() -> None:
     sample = '{"lane":"a","start":1,"end":2,"outcome":"ok","detail":"","version":2}'
     line = f"2027-01-01T00:00:00Z stdout F {sample}\n"
     nodes = {"worker-2": SimpleNamespace(run=lambda *_, **__: SimpleNamespace(stdout=line))}
     lab = SimpleNamespace(
         node=nodes.get, monitor=SimpleNamespace(pod_node="worker-2", own_services=["a"])
     )
-    assert probe_log.read_version(lab) == 2
+    assert list(probe_log.read_newest(lab)) == ["a"]
 
 
 def test_a_baseline_widens_a_limit_on_the_recovery() -> None:

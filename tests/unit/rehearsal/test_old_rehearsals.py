@@ -79,5 +79,7 @@ def test_the_limits_and_both_kinds_of_connection() -> None:
         ("read tcp: connection reset by peer", "cut-off"),
     ],
 )
-def test_the_failure_of_an_older_probe(detail: str, failure: str) -> None:
-    assert failures.kind_of(Sample(0, 0, "failed", detail)) == failure
+def test_the_failure_of_an_older_probe(detail: str, failure: str, tmp_path: Path) -> None:
+    run_files.write_samples([Sample(0, 0, "failed", detail)], tmp_path, "web")
+    (sample,) = run_files.read_samples(tmp_path, "web")
+    assert failures.kind_of(sample) == failure

@@ -29,7 +29,6 @@ ABOUT_DOCKER = {
     "images/formats/archives.py",
     "kube/subnets.py",
     "providers/docker/sdk/logins.py",
-    "results/stored_words.py",
     "scenario/support.py",
 }
 

@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from kubedrill.results import stored_words
 from kubedrill.system import paths
 
 pytestmark = pytest.mark.thorough
@@ -24,7 +23,7 @@ PRIVATE = re.compile(
     r"yet|(is|was|never) away)(?![\w/=-])",
     re.IGNORECASE,
 )
-# Stored names, which `stored_words` translates, and texts of Kubernetes.
+# Stored names, and texts of Kubernetes.
 KEPT = (
     "until an application with a volume answers",
     "longest gap: ",
@@ -64,7 +63,7 @@ def _values(data: Any) -> Iterator[str]:
 
 def _texts() -> Iterator[tuple[Path, str]]:
     for file in [*(ROOT / "kubedrill").rglob("*.py"), *(ROOT / "scenarios").glob("*.py")]:
-        if file.name != "stored_words.py":
+        if file.name != "old_history.py":
             yield from ((file, text) for text in _strings(file))
     for file in (ROOT / "kubedrill").rglob("*.toml"):
         yield from ((file, text) for text in _values(tomllib.loads(file.read_text())))
@@ -81,18 +80,3 @@ def test_no_private_word() -> None:
         if (word := PRIVATE.search(text)) and not any(kept in text for kept in KEPT)
     ]
     assert found == []
-
-
-@pytest.mark.parametrize(
-    ("stored", "shown"),
-    [
-        ("longest gap: API write", "longest outage: API write"),
-        ("the API answers through the load balancer", "the API responds through the load balancer"),
-        ("the API does not answer", "the API does not respond"),
-        ("answered 503", "returned 503"),
-        ("engine", "Docker"),
-        ("took", "took"),
-    ],
-)
-def test_stored_texts_are_shown_in_the_words_of_today(stored: str, shown: str) -> None:
-    assert stored_words.modernize(stored) == shown == stored_words.modernize(shown)

@@ -127,17 +127,6 @@ def test_a_deaf_watch_is_reported(world: World, seconds: float, notes: list[str]
     assert world.lab.notes[1:] == notes
 
 
-def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) -> None:
-    probes = ControllerProbes(world.lab)
-    hears(world, {"pod-dns": AT_HOME * 20})
-    probes.await_watches()
-    probes.await_resumed()
-    probes.require_resumed(between=(0, 1), when="")
-    probes.explain("so it goes")
-    assert world.lab.requirements == []
-    assert [omission.name for omission in world.lab.omissions] == ["pod-api"]
-
-
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:
     usual = service_probes.pod_probes("drill", [], 0.1)
     (plain,) = yaml.safe_load_all(service_probes.build_pod_manifests("probe", "worker", usual, 1))

@@ -224,13 +224,7 @@ def test_only_a_busy_host_leaves_an_inconclusive_verdict_open(
     cause: Any, ended: str, is_final: bool
 ) -> None:
     run = replace(RUN, verdict="inconclusive", reason="the reason", cause=cause, ended=ended)
-    assert saved.restore_excuses(run) == ((), is_final)
-
-
-def test_an_old_excuse_is_read_from_the_reason() -> None:
-    item = Requirement("never down", "2 s", ok=False)
-    run = replace(RUN, verdict="inconclusive", reason="never down: 2 s (why)", requirements=(item,))
-    assert saved.restore_excuses(run) == ([replace(item, undecided="other", excuse="why")], False)
+    assert saved.is_final(run) == is_final
 
 
 def store(lab: SampledLab, run: Run, directory: Path) -> None:

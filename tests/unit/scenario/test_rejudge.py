@@ -43,7 +43,7 @@ def test_an_old_run_opens_and_has_a_page(folder: Path) -> None:
     run = run_files.load(folder)
     assert (run.verdict, run.cause, run.figures[0].gaps, run.figures[0].until) == (
         "inconclusive",
-        "",
+        "busy",
         (),
         None,
     )
@@ -105,9 +105,20 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
 def test_what_broke_off_is_not_mended_by_adding_up_again(
     folder: Path, reason: str, ended: str
 ) -> None:
-    run_files.save(replace(run_files.load(folder), bare_reason=reason, ended=ended), folder)
+    report_file = folder / "report.json"
+    content = json.loads(report_file.read_text()) | {"reason": reason, "ended": ended}
+    report_file.write_text(json.dumps(content))
     _, now = rejudge(folder)
     assert (now.verdict, now.bare_reason) == ("inconclusive", reason)
+
+
+def test_an_old_excuse_is_read_from_the_reason(folder: Path) -> None:
+    report_file = folder / "report.json"
+    content = json.loads(report_file.read_text())
+    content["requirements"] = [{"text": "never down", "measured": "2 s", "ok": False, "rule": {}}]
+    report_file.write_text(json.dumps(content | {"reason": "never down: 2 s (why)"}))
+    expected = Requirement("never down", "2 s", False, undecided="other", excuse="why")
+    assert run_files.load(folder).requirements == (expected,)
 
 
 def test_a_requirement_whose_state_is_in_its_rule(folder: Path) -> None:

@@ -27,7 +27,7 @@ from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELP
 from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.record import RESTORING
-from kubedrill.system import parallel
+from kubedrill.system import formats, parallel
 
 # Label of a checkpoint's index volume. Its value is the index, as JSON.
 INDEX = "kubedrill.checkpoint.index"
@@ -282,7 +282,8 @@ class DockerCheckpoints:
         for volume in self._docker.volumes(f"{CHECKPOINT}={checkpoint}"):
             labels = volume["Labels"] or {}
             if labels.get(CLUSTER) == cluster and INDEX in labels:
-                index: Mapping[str, Any] = json.loads(labels[INDEX])
+                index: dict[str, Any] = json.loads(labels[INDEX])
+                formats.pop_number(index, f"the checkpoint '{checkpoint}'")
                 return index
         return None
 
