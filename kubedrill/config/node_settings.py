@@ -187,7 +187,7 @@ class PortMapping(Frozen):
     Args:
         listen_address: 0.0.0.0 opens the port on a host that is reached by tcp://. 127.0.0.1 keeps
             it from other containers if kubedrill runs in one. It is not serialized with the other
-            settings, whose hash it would change; the provider stores it.
+            settings, because earlier releases refuse unknown keys; the provider stores it.
     """
 
     node_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="nodePort")
@@ -234,7 +234,11 @@ class NodeSettings(Frozen):
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Omit empty keys, so that a new key keeps the hash by which trends group their runs."""
+        """Omit newer keys that are empty.
+
+        Earlier releases would refuse them. They would also change the hash of the settings, by
+        which measurements of different runs are grouped.
+        """
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
     @property

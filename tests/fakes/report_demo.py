@@ -215,11 +215,17 @@ def undecided() -> tuple[Run, Samples]:
         False,
         {"kind": "gap"},
         "busy",
+        "it may have been 4.10 s, since requests were 1.20 s late",
     )
     reason = f"{open_one.text}: {open_one.measured}"
     requirements = (*run.requirements, open_one)
     return replace(
-        run, verdict="inconclusive", bare_reason=reason, cause="busy", requirements=requirements
+        run,
+        verdict="inconclusive",
+        bare_reason=reason,
+        cause="busy",
+        requirements=requirements,
+        by_requirements=True,
     ), samples
 
 
@@ -263,7 +269,11 @@ def quorum_lost() -> tuple[Run, Samples]:
         for lane, figures in zip(run.lanes, run.figures, strict=True)
     ]
     stored = Requirement(
-        "every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"}
+        "every write is stored",
+        "118 acknowledged, 0 lost",
+        True,
+        {"kind": "writes"},
+        found={"acknowledged": 118, "lost": 0},
     )
     return notes.note_failed_requests(replace(run, requirements=(*limits, stored))), samples
 
@@ -275,7 +285,11 @@ def drained() -> tuple[Run, Samples]:
     limit = judging.gap(WEB.title, run.figures[1], 0, None)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
     return replace(
-        run, verdict=judged.verdict, bare_reason=judged.reason, requirements=(limit,)
+        run,
+        verdict=judged.verdict,
+        bare_reason=judged.reason,
+        requirements=(limit,),
+        by_requirements=True,
     ), samples
 
 

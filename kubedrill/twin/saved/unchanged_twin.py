@@ -15,7 +15,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, StepFailed
 from kubedrill.twin.saved import twin_directory
 
-# Begins the last line of twin.yaml.
+# Begins the last line of twin.yaml. It is a comment, so that earlier releases can read the file.
 _SEAL = "# Digest of this twin as it was read: "
 # Each drill chooses these, and no component's settings depend on them.
 _HARMLESS_KEYS = {"name", "controlPlanes", "workers"}

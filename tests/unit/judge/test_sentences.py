@@ -39,6 +39,7 @@ def run_of(
         outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
     )
     run = Run("drain", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ending.error)
+    run = replace(run, by_requirements=judged.by_requirements)
     return notes.note_failed_requests(
         replace(run, lanes=tuple(samples), figures=figures, requirements=required)
     )

@@ -47,12 +47,12 @@ def read_json(file: Path) -> Any:
 
 
 def contains(new: Any, old: Any) -> bool:
-    """Return whether parsed JSON has every value of `old`. It may have more keys."""
+    """Return whether parsed JSON has every value of `old`. Empty ones may be filled in."""
     if isinstance(old, dict):
         return all(key in new and contains(new[key], old[key]) for key in old)
     if isinstance(old, list):
         return len(new) == len(old) and all(map(contains, new, old))
-    return bool(new == old)
+    return old in ("", None) or bool(new == old)
 
 
 @pytest.mark.parametrize("name", ["plain", "twin"])
@@ -99,8 +99,6 @@ def test_a_run(stored: Path, name: str) -> None:
 
     new = read_json(run_files.save(run, directory))
     assert (new["schema"], new["format"]) == (1, 2)
-    # The migration fills these in.
-    old = {key: old[key] for key in old if old[key] or key not in ("by_requirements", "cause")}
     assert contains(new, old)
     assert run_files.load(directory) == run
 

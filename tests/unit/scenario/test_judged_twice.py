@@ -223,7 +223,7 @@ def test_an_old_doubt_about_samples_ends_when_new_rules_can_decide(
 def test_only_a_busy_host_leaves_an_inconclusive_verdict_open(
     cause: Any, ended: str, is_final: bool
 ) -> None:
-    run = replace(RUN, verdict="inconclusive", reason="the reason", cause=cause, ended=ended)
+    run = replace(RUN, verdict="inconclusive", bare_reason="the reason", cause=cause, ended=ended)
     assert saved.is_final(run) == is_final
 
 
