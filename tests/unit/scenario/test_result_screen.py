@@ -119,6 +119,7 @@ def test_the_users_service_is_first_and_checkup_is_next(
         lanes=tuple(samples),
         figures=figures,
         requirements=(missed,),
+        by_requirements=True,
         software=RunSoftware(version="1.0"),
     )
     run = replace(

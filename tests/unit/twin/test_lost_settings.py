@@ -91,7 +91,7 @@ def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
     run = Run(
         "upgrade", "", verdict.verdict, verdict.reason, "", 60, {}, "", "", ended=Ending().error
     )
-    run = replace(run, requirements=(judged(lab),))
+    run = replace(run, requirements=(judged(lab),), by_requirements=verdict.by_requirements)
     summary = compose.summarize(run, RunContext())
     assert summary.sentence == (
         "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; "
