@@ -216,11 +216,17 @@ def undecided() -> tuple[Run, Samples]:
         False,
         {"kind": "gap"},
         "busy",
+        "it may have been 4.10 s, since requests were 1.20 s late",
     )
     reason = f"{open_one.text}: {open_one.measured}"
     requirements = (*run.requirements, open_one)
     return replace(
-        run, verdict="inconclusive", bare_reason=reason, cause="busy", requirements=requirements
+        run,
+        verdict="inconclusive",
+        bare_reason=reason,
+        cause="busy",
+        requirements=requirements,
+        by_requirements=True,
     ), samples
 
 
@@ -264,7 +270,11 @@ def quorum_lost() -> tuple[Run, Samples]:
         for lane in run.lanes
     ]
     stored = Requirement(
-        "every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"}
+        "every write is stored",
+        "118 acknowledged, 0 lost",
+        True,
+        {"kind": "writes"},
+        found={"acknowledged": 118, "lost": 0},
     )
     return notes.note_failed_requests(replace(run, requirements=(*limits, stored))), samples
 
@@ -276,7 +286,11 @@ def drained() -> tuple[Run, Samples]:
     limit = require_downtime(WEB, samples[WEB.name], 0, until=60.0)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
     return replace(
-        run, verdict=judged.verdict, bare_reason=judged.reason, requirements=(limit,)
+        run,
+        verdict=judged.verdict,
+        bare_reason=judged.reason,
+        requirements=(limit,),
+        by_requirements=True,
     ), samples
 
 
