@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 # Matches the line in which kubectl reports why the API server rejected a request.
 _API_REJECTION = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).*', re.MULTILINE)
@@ -11,6 +12,25 @@ _API_REJECTION = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).
 _EVIDENCE_LINES = 15
 # A suggestion (`todo`) for errors about features that work only if the nodes are containers.
 USE_CONTAINERS_HINT = "use a cluster of containers instead: invoke up --name OTHER"
+
+# Not a ContextVar: the threads of a drill must see it, too.
+_omits_cluster_hints = False
+
+
+class ClusterHint(str):
+    """A suggestion that a user can follow only while the cluster exists."""
+
+
+@contextlib.contextmanager
+def omitting_cluster_hints(is_cluster_temporary: bool) -> Iterator[None]:
+    """If the cluster is removed afterwards, errors of this context get no `ClusterHint`."""
+    global _omits_cluster_hints
+    previous = _omits_cluster_hints
+    _omits_cluster_hints = is_cluster_temporary
+    try:
+        yield
+    finally:
+        _omits_cluster_hints = previous
 
 
 class KubedrillError(Exception):
@@ -28,7 +48,9 @@ class KubedrillError(Exception):
         super().__init__(what)
         self.what = what
         self.evidence = tuple(evidence)
-        self.todo = tuple(todo)
+        self.todo = tuple(
+            hint for hint in todo if not (_omits_cluster_hints and isinstance(hint, ClusterHint))
+        )
 
     def __str__(self) -> str:
         lines = [self.what]

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import ClusterHint, KubedrillError
 from kubedrill.faults.needs import Lack
 
 # Generic advice with the placeholder ENTRY. `invoke heal` prints it once for each journal entry.
-DROP_ENTRY_ADVICE = "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
+DROP_ENTRY_ADVICE = ClusterHint(
+    "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
+)
 
 
 class FaultRefused(KubedrillError):
@@ -32,7 +34,10 @@ class BrokenJournal(KubedrillError):
         what: str,
         *,
         evidence: Sequence[str] = (),
-        todo: Sequence[str] = (DROP_ENTRY_ADVICE, "or remove the cluster: invoke down"),
+        todo: Sequence[str] = (
+            DROP_ENTRY_ADVICE,
+            ClusterHint("or remove the cluster: invoke down"),
+        ),
     ) -> None:
         super().__init__(what, evidence=evidence, todo=todo)
 
@@ -57,7 +62,11 @@ class HealFailed(KubedrillError):
         if during is not None:
             error_name = type(during).__name__
             all_evidence.append(f"before the undo, the drill ended with {error_name}: {during}")
-        todo = ["run: invoke heal", DROP_ENTRY_ADVICE, "or remove the cluster: invoke down"]
+        todo = [
+            ClusterHint("run: invoke heal"),
+            DROP_ENTRY_ADVICE,
+            ClusterHint("or remove the cluster: invoke down"),
+        ]
         super().__init__(what, evidence=all_evidence, todo=todo)
         self.during = during
         self.late = late

@@ -24,7 +24,7 @@ from functools import partial
 from types import FrameType
 from typing import TYPE_CHECKING, TypeVar
 
-from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.errors import ClusterHint, KubedrillError, TimedOut
 from kubedrill.faults import needs
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
@@ -200,7 +200,7 @@ def _require_no_leftovers(journal: Journal) -> None:
         raise FaultRefused(
             "a killed run left faults in this cluster",
             evidence=[*leftovers, *unreadable_files],
-            todo=["run: invoke heal"],
+            todo=[ClusterHint("run: invoke heal")],
         )
 
 
@@ -259,7 +259,7 @@ def _require_passing_undo_checks(
             raise FaultRefused(
                 f"this fault could not be undone, so it was not injected: {fault!s}",
                 evidence=[f"a check of its undo fails already: {reason}"],
-                todo=["see what is broken: invoke status", f"or {FRESH}"],
+                todo=[ClusterHint("see what is broken: invoke status"), f"or {FRESH}"],
             )
 
     # The checks of `plan.before` have passed already.
@@ -310,14 +310,17 @@ def _require_intact_target(fault: Fault, cluster: ClusterNodes, plan: Plan) -> N
         raise FaultRefused(
             f"this fault cannot be injected: {fault!s}",
             evidence=[str(error)],
-            todo=["see the nodes: invoke status"],
+            todo=[ClusterHint("see the nodes: invoke status")],
         ) from error
     problems = [reason for is_met, reason in results if not is_met]
     if problems:
         raise FaultRefused(
             f"this fault cannot be injected: {fault!s}",
             evidence=[f"its target is broken already: {reason}" for reason in problems],
-            todo=["see what is broken: invoke status", "undo earlier faults: invoke heal"],
+            todo=[
+                ClusterHint("see what is broken: invoke status"),
+                ClusterHint("undo earlier faults: invoke heal"),
+            ],
         )
 
 

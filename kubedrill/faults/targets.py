@@ -9,7 +9,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from kubedrill.config.node_settings import ZONE
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError, NotFound
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Target
 from kubedrill.faults.perform import on_a_control_plane, running_members
 from kubedrill.kube.components import loadbalancer
@@ -106,7 +106,7 @@ def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
     if not nodes:
         raise NoTarget(
             f"no node has the label {selector}",
-            todo=["see the labels: kubectl get nodes --show-labels"],
+            todo=[ClusterHint("see the labels: kubectl get nodes --show-labels")],
         )
     return tuple(Target(node, f"has the label {selector}") for node in nodes)
 
@@ -147,7 +147,7 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
     if not services:
         raise NoTarget(
             f"there is no Service {name}",
-            todo=["see which there are: kubectl get services --all-namespaces"],
+            todo=[ClusterHint("see which there are: kubectl get services --all-namespaces")],
         )
     service_object = services[0]
     addresses = _list_service_ips(service_object)

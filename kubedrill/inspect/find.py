@@ -219,7 +219,7 @@ def _describe_without_starter(
 ) -> ComponentInstance:
     """Describe a component that has no process, no static manifest and no known workload."""
     if not kind.expected_on(node.role):
-        reason = f"runs on {kind.place.replace('some node', 'any node')}"
+        reason = "runs on any node" if kind.place == "some node" else f"runs on {kind.place}"
         return ComponentInstance(kind, "absent", _UNKNOWN_START, reason)
     # A component of the control plane must exist. One for every node, such as kube-proxy or
     # flannel, may have been left out on purpose, which only the API can tell.

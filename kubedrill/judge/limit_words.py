@@ -51,8 +51,7 @@ def as_requirement(
     """
     limit = result.limit
     if limit.window and not when:
-        start, end = limit.window
-        when = f"from {start:.0f} s to {end:.0f} s of the run"
+        when = name_window(*limit.window)
     rule = {
         # Reports store DOWNTIME as 'gap', RECOVERY as a limit of 0 failures, and a probe as 'lane'.
         "kind": {DOWNTIME: "gap", RECOVERY: FAILURES}.get(limit.kind, limit.kind),
@@ -74,6 +73,11 @@ def as_requirement(
         excuse=_explain_doubt(result),
         found=_collect_values(result),
     )
+
+
+def name_window(start: float, end: float) -> str:
+    """Return the name of a period that its drill has not named."""
+    return f"from {start:.0f} s to {end:.0f} s of the run"
 
 
 def _collect_values(result: LimitResult) -> dict[str, Any]:

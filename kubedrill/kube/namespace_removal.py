@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError, TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.namespaces import OWNER_LABELS
 from kubedrill.kube.objects import Object
@@ -243,7 +243,11 @@ def _explain_stuck_deletion(namespace: Object, contents: _Contents) -> Namespace
     blocking_apis = contents.list_dead_apis_with_storage() or contents.dead_apis
     for api in blocking_apis:
         causes.append(_describe_dead_api(api))
-        todo.append(f"fix the server of that API; to find it: kubectl describe apiservice {api}")
+        todo.append(
+            ClusterHint(
+                f"fix the server of that API; to find it: kubectl describe apiservice {api}"
+            )
+        )
     causes += [f"{kind}: {message}" for kind, message in _read_conditions(namespace).items()]
     if not causes:
         causes.append("the controller manager has not removed it")
@@ -251,5 +255,8 @@ def _explain_stuck_deletion(namespace: Object, contents: _Contents) -> Namespace
     return NamespaceStuck(
         f"the namespace {name} stays Terminating: {main_cause}",
         evidence=other_causes,
-        todo=[*todo, f"see what it still waits for: kubectl describe namespace {name}"],
+        todo=[
+            *todo,
+            ClusterHint(f"see what it still waits for: kubectl describe namespace {name}"),
+        ],
     )

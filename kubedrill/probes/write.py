@@ -26,7 +26,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import ClusterHint, KubedrillError
 from kubedrill.judge.writes import Write
 from kubedrill.probes.base import Probe, ProbeResult, repeated_after_login, shorten_body
 from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered
@@ -245,7 +245,7 @@ class ApiWrite(Probe):
                     f"the ConfigMap {slot.name} already exists, but this run has not written it",
                     todo=[
                         "give each run its own name",
-                        f"or remove old lists: kubectl delete namespace {NAMESPACE}",
+                        ClusterHint(f"or remove old lists: kubectl delete namespace {NAMESPACE}"),
                     ],
                 )
             slot.version = version

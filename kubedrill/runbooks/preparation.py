@@ -16,7 +16,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.endpoints import programs
-from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
+from kubedrill.errors import USE_CONTAINERS_HINT, ClusterHint, KubedrillError
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.firewall import gaps, service
 from kubedrill.firewall.rules import Firewall, Purpose
@@ -213,7 +213,7 @@ def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
     if node.run(trial, check=False, timeout=cluster.limit(60)).status != 0:
         raise FaultRefused(
             f"the firewall of {node.name} does not return after a flush, so no runbook starts",
-            todo=[f"see why: invoke exec {node.name} 'journalctl --unit {unit}'"],
+            todo=[ClusterHint(f"see why: invoke exec {node.name} 'journalctl --unit {unit}'")],
         )
 
 

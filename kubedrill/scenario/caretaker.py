@@ -17,7 +17,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
 from kubedrill.config import reach
 from kubedrill.config.network_plugin import NetworkPlugin
-from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError
 from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck, is_terminating
@@ -153,9 +153,11 @@ class Caretaker:
             evidence=["nothing was changed"],
             todo=[
                 "run the drill on a new cluster: invoke scenario NAME --fresh",
-                "if a killed drill left it, delete it: "
-                f"kubectl --context {PREFIX}{self.cluster.spec.name} "
-                f"delete namespace {workload.NAMESPACE}",
+                ClusterHint(
+                    "if a killed drill left it, delete it: "
+                    f"kubectl --context {PREFIX}{self.cluster.spec.name} "
+                    f"delete namespace {workload.NAMESPACE}"
+                ),
             ],
         )
 

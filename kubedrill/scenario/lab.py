@@ -58,7 +58,7 @@ from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.lab_parts import excusing, fault_block, returning
 from kubedrill.scenario.lab_parts.waiter import Waiter
 from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
-from kubedrill.scenario.output.narrator import Narrator, describe_target
+from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.recording.periods import Between, FaultPeriod, as_window
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
@@ -66,7 +66,7 @@ from kubedrill.scenario.sampling import wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.scenario.user_services.lab_services import Services
-from kubedrill.system import check_results, live_line, wait_words
+from kubedrill.system import check_results, live_line
 from kubedrill.system.shell import Result
 
 T = TypeVar("T")
@@ -300,7 +300,7 @@ class Lab:
         """Log which node was chosen as a target and why, add that to the report, and return it."""
         source = f" ({chosen.why})" if chosen.why else ""
         self.targets[chosen.node] = f"{chosen.role}{source}"
-        sentence = describe_target(chosen.node, chosen.role)
+        sentence = f"{chosen.node}: {chosen.role}"
         self._narrator.detail(f"{sentence}{source}", summary=sentence)
         return chosen
 
@@ -748,7 +748,7 @@ class Lab:
         """
         began_at = self.now()
         try:
-            with live_line.showing(wait_words.describe_wait_for_state(text)):
+            with live_line.showing(live_line.describe_wait(text)):
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
             requirement = Requirement(text, "; ".join(error.evidence), False)

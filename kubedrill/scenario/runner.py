@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.errors import omitting_cluster_hints
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
@@ -263,8 +264,9 @@ def _sample_and_judge(
 ) -> Measured:
     """Call a drill, undo the faults that it has left, and judge the run."""
     stopwatch = cpu.Stopwatch(read=parts.read_cpu)
-    drill_ending = _prepare_and_call(drill, caretaker, lab, directory, watching)
-    ending, doubts = wind_down.finish(drill_ending, caretaker, lab, watching)
+    with omitting_cluster_hints(is_cluster_temporary):
+        drill_ending = _prepare_and_call(drill, caretaker, lab, directory, watching)
+        ending, doubts = wind_down.finish(drill_ending, caretaker, lab, watching)
 
     lab.require_trustworthy(clock.jumps())
     run_record.note_limits_of_kube_proxy(lab, caretaker.plugin)
@@ -272,8 +274,6 @@ def _sample_and_judge(
     cpu_usage = stopwatch.taken()
     if cpu_usage.words:
         lab.fact("the host's CPU was", cpu_usage.words)
-    if is_cluster_temporary:
-        ending, doubts = run_record.drop_advice_on_cluster(lab, ending, doubts)
     judged_run = run_record.build(drill, caretaker, lab, narrator, clock, ending, doubts)
     invocation = RunInvocation(is_cluster_temporary=is_cluster_temporary)
     judged_run = replace(judged_run, invocation=invocation)

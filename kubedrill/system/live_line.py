@@ -17,7 +17,6 @@ import unicodedata
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from kubedrill.system import wait_words
 from kubedrill.system.masking.masks import SECRETS
 
 # Escape sequence that moves to the start of the line and clears it.
@@ -161,6 +160,17 @@ def suspended() -> Iterator[None]:
             _suspensions -= 1
 
 
+def describe_wait(goal: str) -> str:
+    """Return the progress message for a goal, which may be a clause, a noun or a step's title."""
+    return f"waiting for: {goal}"
+
+
+def append_observed_state(wait: str, present: str) -> str:
+    """Append the first line of the currently observed state to a progress message."""
+    first_line, _, _ = present.strip().partition("\n")
+    return f"{wait}; now: {first_line}" if first_line else wait
+
+
 def waiting_for(what: str) -> contextlib.AbstractContextManager[None]:
     """Show 'waiting for WHAT' in this context, such as 'waiting for the checks'."""
     return showing(f"waiting for {what}")
@@ -190,7 +200,7 @@ def polling(
     with contextlib.ExitStack() as stack:
         with _lock:
             if not _activities and threading.current_thread() is threading.main_thread():
-                _activities.append(_Activity(f"waiting: {what}", threading.get_ident()))
+                _activities.append(_Activity(describe_wait(what), threading.get_ident()))
                 stack.callback(_remove, _activities[-1])
             activity = _find_own_activity()
         if activity is None or activity.read_seconds_left is not None:
@@ -254,7 +264,7 @@ def compose_text() -> str:
     description = newest.description + newest.describe_deadline()
     if other_threads:
         description += f" (and {other_threads} more)"
-    return wait_words.append_observed_state(description, newest.observed_state)
+    return append_observed_state(description, newest.observed_state)
 
 
 def _may_draw() -> bool:

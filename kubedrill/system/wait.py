@@ -96,8 +96,7 @@ def until(
             poller = _ConditionPoller(read, check, transient, report, because, clock, started_at)
             retrying(poller.poll_once)
     except tenacity.RetryError:
-        waited = clock.monotonic() - started_at
-        message = f"{what}: not within {within:g} s (waited {waited:.1f} s)"
+        message = f"gave up after {within:g} s of {live_line.describe_wait(what)}"
         raise _timeout_error(message, poller.last_explanation, because()) from poller.last_error
     # The check has passed, so a state has been read.
     return cast(T, poller.last_state)
@@ -178,7 +177,7 @@ def _timeout_error(message: str, last_seen: str, reason: KubedrillError | None) 
         error = TimedOut(message, evidence=evidence)
     else:
         evidence += reason.evidence
-        error = TimedOut(f"{message}: {reason.what}", evidence=evidence, todo=reason.todo)
+        error = TimedOut(f"{message}; {reason.what}", evidence=evidence, todo=reason.todo)
     error.last_seen = last_seen
     return error
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
-from kubedrill.system import dry_run, endings, live_line, wait_words
+from kubedrill.system import dry_run, endings, live_line
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.shell import format_command_line
 from kubedrill.terminal import terminal_text
@@ -290,7 +290,7 @@ class Console:
         """Print how long a step took when it ends, or that it failed."""
         began = time.monotonic()
         try:
-            with live_line.showing(wait_words.describe_wait_for_step(what)):
+            with live_line.showing(live_line.describe_wait(what)):
                 yield
         except dry_run.Stopped:
             raise  # `--dry` ended the command; the step did not fail

@@ -12,7 +12,7 @@ from kubedrill.application.pods import pod_spec
 from kubedrill.clusters.data import node_files
 from kubedrill.clusters.data.node_files import EMPTY, FILES
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError
 from kubedrill.kube import volumes
 from kubedrill.kube.components import storage
 from kubedrill.kube.volumes import Item, Volume, is_below
@@ -105,7 +105,7 @@ class Survey:
             "cannot tell which volumes are on the nodes, because the API does not respond; "
             "nothing was deleted",
             evidence=evidence,
-            todo=["see why: invoke status"],
+            todo=[ClusterHint("see why: invoke status")],
         )
 
     def volumes(self) -> list[Volume]:
@@ -325,7 +325,7 @@ def suggest_backup(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
     advice = []
     if node.state() != "running":
-        advice.append(f"start the node: invoke start --name {cluster}")
+        advice.append(ClusterHint(f"start the node: invoke start --name {cluster}"))
     command = f"invoke exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
     advice.append(f"to save a directory: {command}")
     return advice

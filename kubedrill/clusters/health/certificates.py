@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill.bootstrap import external_etcd, kubeadm_config
 from kubedrill.clusters import publishing
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import ClusterHint, KubedrillError
 from kubedrill.kube.access.kubeconfig import pem_of
 from kubedrill.kube.components import static_pods
 from kubedrill.kube.network import etcd_client, to_yaml
@@ -148,7 +148,7 @@ def _require_valid_cas(name: str, expired_by_node: Mapping[str, Mapping[str, str
             raise KubedrillError(
                 f"a CA of {name} has expired, and with it all its certificates",
                 evidence=describe_expired(expired_by_node),
-                todo=[f"create the cluster again: invoke down --name {name}"],
+                todo=[ClusterHint(f"create the cluster again: invoke down --name {name}")],
             )
 
 

@@ -14,7 +14,7 @@ from typing import Any
 from kubedrill.application.budgets import Budget as Budget
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership import drain_time
-from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.kube.objects import Object
@@ -244,7 +244,7 @@ def _build_budget_error(
     The error names all blocking budgets, and shows the command that deletes the first.
     """
     namespace, _, budget = _list_budget_names(blocked_pods)[0].partition("/")
-    todo = (
+    todo = ClusterHint(
         "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "
         f"kubectl --namespace {namespace} delete poddisruptionbudget {budget}"
     )
@@ -290,10 +290,12 @@ def _build_error(
     """
     get_node = ["kubectl", "get", "node", node_name]
     get_unschedulable = [*get_node, "-o", "jsonpath={.spec.unschedulable}"]
-    advice = [*todo, f"then continue: {retry_command}"]
+    advice = [*todo, ClusterHint(f"then continue: {retry_command}")]
     if control_plane.run(get_unschedulable).stdout == "true":
         state = f"{node_name} stays cordoned"
-        advice.append(f"or let {node_name} take pods again: kubectl uncordon {node_name}")
+        advice.append(
+            ClusterHint(f"or let {node_name} take pods again: kubectl uncordon {node_name}")
+        )
     else:
         state = f"{node_name} was not cordoned"
     return KubedrillError(

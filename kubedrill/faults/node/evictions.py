@@ -12,7 +12,7 @@ from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.pods import grace_period
 from kubedrill.clusters.membership import drain, drain_time
 from kubedrill.clusters.membership.drain import DrainFailed
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError, NotFound
 from kubedrill.faults.model import Evictions
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
@@ -64,7 +64,11 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
             raise KubedrillError(
                 f"{message}, only because of the drill's own pods",
                 evidence=own_reasons,
-                todo=["see whether another node has room for them: kubectl describe nodes"],
+                todo=[
+                    ClusterHint(
+                        "see whether another node has room for them: kubectl describe nodes"
+                    )
+                ],
             ) from error
         raise
 

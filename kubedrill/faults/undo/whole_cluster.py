@@ -13,6 +13,7 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.data.node_data import DataInTheWay
 from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import ClusterHint
 from kubedrill.faults import user_data
 from kubedrill.faults.model import ClusterUndo, PutBack
 from kubedrill.providers.base import Provider
@@ -50,7 +51,9 @@ def _require_no_data_loss(provider: Provider, name: str, checkpoint: str) -> Non
             f"restoring the checkpoint {checkpoint} would roll back data of pods; "
             "nothing was changed",
             evidence=data_at_risk,
-            todo=[f"save what you need, then: invoke restore {checkpoint} --name {name}"],
+            todo=[
+                ClusterHint(f"save what you need, then: invoke restore {checkpoint} --name {name}")
+            ],
         )
 
 

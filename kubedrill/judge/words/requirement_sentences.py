@@ -18,7 +18,6 @@ from kubedrill.judge.findings.omissions import OMISSION_KIND
 from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import EXPECTATION
-from kubedrill.judge.words import plain_reasons
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
 from kubedrill.results.run import (
@@ -42,9 +41,6 @@ _PLURAL_PROBES = (
     "pod-watch",
     "pod-watch-plain",
 )
-# A period whose name begins like this can follow a verb directly, without 'during'.
-_ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
-_PAST = {"is": "was", "are": "were", "has": "had"}
 _LIMIT_FORMATS = {
     "failures": "{:g} % failed",
     "latency": "p99 of {:g} ms",
@@ -61,8 +57,8 @@ _IMPRECISE_SECONDS = 2
 _AFTER_UNDO = "after undo"
 # Regular expressions that match a position in a text, and no characters.
 _BEFORE_COMMAND = r"(?=\b(?:kubectl|invoke|docker) )"
-_AT_NAME_START = r"(?<![\w/-])"
-_BEFORE_NODE_NAME = r"(?=(?:control-plane|worker|etcd)-\d|load-balancer)"
+_AT_NAME_START = r"(?<![\w/.-])"
+_BEFORE_NODE_NAME = r"(?=(?:(?:control-plane|worker|etcd)-\d+|load-balancer)(?![.-]?\w))"
 
 
 def name_target(run: Run, probe: str) -> str:
@@ -98,6 +94,11 @@ def shorten_nodes(run: Run, text: str) -> str:
     return "".join([re.sub(cluster_prefix, "", prose), *command])
 
 
+def shorten_drill_text(run: Run, text: str) -> str:
+    """Apply `shorten_nodes` to a text of the drill, unless a user has written that drill."""
+    return text if run.recorded.is_users else shorten_nodes(run, text)
+
+
 def is_user_probe(run: Run, probe: str) -> bool:
     """Return whether a probe calls a user's Service, not a test Service in namespace `drill`."""
     return probe.startswith(USER_PROBE_PREFIX) and not name_target(run, probe).startswith("drill/")
@@ -118,17 +119,21 @@ def format_seconds(value: float, limit: float | None = None) -> str:
     return f"{value:.2f} s" if is_misleading else f"{value:.1f} s"
 
 
+def describe_result(run: Run, item: Requirement) -> tuple[str, str]:
+    """Return what was measured and allowed, and an optional suffix that counts the failures."""
+    figures = find_figures(run, item)
+    if figures and item.kind in ("gap", "no-failure"):
+        return _describe_downtime(run, item, figures)
+    if item.kind == RECOVERY_TIME:
+        return _describe_recovery_limit(run, item)
+    return _describe_other_kind(run, item), ""
+
+
 def describe_requirement(run: Run, item: Requirement) -> str:
     """Return what was measured and what was allowed. If that is undecided, also say why."""
     figures = find_figures(run, item)
-    if figures and item.kind in ("gap", "no-failure"):
-        measured, count_suffix = _describe_downtime(run, item, figures)
-    elif item.kind == RECOVERY_TIME:
-        measured, count_suffix = _describe_recovery_limit(run, item)
-    else:
-        measured = _describe_other_kind(run, item)
-        count_suffix = ""
-    doubt = plain_reasons.reword_reason(read_doubt(item)) if item.state == "undecided" else ""
+    measured, count_suffix = describe_result(run, item)
+    doubt = read_doubt(item) if item.state == "undecided" else ""
     explanation = item.found.get("explanation")
     if explanation:
         return f"{measured}{count_suffix}; {explanation}"
@@ -169,15 +174,8 @@ def find_outage_seconds(run: Run, item: Requirement) -> float:
 
 def describe_period(item: Requirement) -> str:
     """Return the part of the run for which a requirement holds, after a space; '' for all of it."""
-    part = str(item.rule.get("when") or "")
-    if part.startswith(_ADVERBIAL):
-        return f" {to_past_tense(part)}"
-    return f' during "{part}"' if part else ""
-
-
-def to_past_tense(text: str) -> str:
-    """Return a state in the past tense: 'one member was down'."""
-    return " ".join(_PAST.get(word, word) for word in text.split(" "))
+    name = item.rule.get("when")
+    return f' in the period "{name}"' if name else ""
 
 
 def describe_allowed(item: Requirement) -> str:
@@ -199,11 +197,11 @@ def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tu
     longest = max(gaps, key=lambda gap: gap.measured)
     length = _describe_length(figures, longest.start, longest.end, item.rule.get("at_most"))
     sentence = f"{subject_was} {length}{describe_period(item)} (allowed: {describe_allowed(item)})"
-    lasting = describe_lasting(list_fault_recoveries(figures, between), longest.measured)
+    sentence += describe_lasting(list_fault_recoveries(figures, between), longest.measured)
     if between and figures.gaps:
         failed = sum(gap.bad for gap in gaps)
-        return sentence, f"{lasting}; {several(failed, 'request')} failed then"
-    return sentence, f"{lasting}; {_describe_failed(figures)}"
+        return sentence, f"; {several(failed, 'request')} failed then"
+    return sentence, f"; {_describe_failed(figures)}"
 
 
 def _describe_length(
@@ -348,10 +346,8 @@ def _describe_failed(figures: ProbeFigures) -> str:
 
 def _describe_other_kind(run: Run, item: Requirement) -> str:
     """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
-    if item.kind in (OMISSION_KIND, quorum.LOSS_KIND):
+    if item.kind in (OMISSION_KIND, quorum.LOSS_KIND, EXPECTATION):
         return item.measured
-    if item.kind == EXPECTATION:
-        return plain_reasons.reword_reason(item.measured)
     obstacle = flaws.describe_obstacle(item)
     if obstacle:
         return obstacle
@@ -372,10 +368,8 @@ def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> 
     if item.kind == "latency":
         return _describe_latency(run, item, values)
     if item.kind == "within":
-        occasion, colon, state = values["what"].rpartition(": ")
         duration = format_seconds(values["measured"], values["limit"])
-        took = f"it took {duration} until {to_past_tense(state)}"
-        return f"{occasion}{colon}{took} (allowed: {values['limit']:g} s)"
+        return f'it took {duration} until "{values["what"]}" (allowed: {values["limit"]:g} s)'
     if item.kind == "writes" and values["lost"]:
         return (
             f"etcd lost {values['lost']:.0f} of {values['acknowledged']:.0f} acknowledged writes "

@@ -12,7 +12,7 @@ from kubedrill.judge import quorum
 from kubedrill.judge.findings import controllers, failovers, flaws, lost_agents, omissions
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
-from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
+from kubedrill.judge.words import cell_sentences, notes, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import describe_requirement as describe_requirement
 from kubedrill.judge.words.requirement_sentences import name_target as name_target
@@ -133,7 +133,7 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     if has_unmet_precondition(run):
         lines = [f"this precondition does not hold: {reason}"]
     else:
-        lines = plain_reasons.reword_reason(reason).splitlines() or ["no reason was recorded"]
+        lines = reason.splitlines() or ["no reason was recorded"]
     earlier = next((item for item in items if _is_obstacle(run, item)), None)
     if earlier:
         items.remove(earlier)
@@ -226,11 +226,10 @@ def _describe_pass(run: Run) -> str:
         if worst.kind == "no-failure":
             sentence += f", and {name_target(run, worst.rule['lane'])} lost no request"
         return sentence
-    sentence = describe_requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
-        outage_clause, _, _failure_count = sentence.partition("; ")
+        outage_clause, _failure_count = words.describe_result(run, worst)
         return f"{outage_clause}, and no acknowledged write was lost"
-    return sentence
+    return describe_requirement(run, worst)
 
 
 def _describe_user_services(run: Run, limits: list[Requirement]) -> list[str]:

@@ -12,7 +12,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.errors import NotFound
+from kubedrill.errors import ClusterHint, NotFound
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.kube.network import etcd_peer
@@ -246,7 +246,8 @@ def healthy(cluster: ClusterNodes) -> list[str]:
     node = next(running_nodes, None)
     if node is None:
         raise NotFound(
-            "no node with an etcd member is running", todo=["see the nodes: invoke status"]
+            "no node with an etcd member is running",
+            todo=[ClusterHint("see the nodes: invoke status")],
         )
     # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.
     script = f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"

@@ -8,7 +8,7 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from kubedrill.errors import Hopeless, KubedrillError
+from kubedrill.errors import ClusterHint, Hopeless, KubedrillError
 from kubedrill.kube import checks
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
 from kubedrill.kube.diagnosis import refusals
@@ -163,8 +163,10 @@ class MissingPods:
         todo = list(_suggest_uncordon_and_untaint(nodes))
         if lacks_resources:
             todo.append(
-                "remove pods that request the room, or add a node: "
-                f"invoke add-node --name {self.cluster}"
+                ClusterHint(
+                    "remove pods that request the room, or add a node: "
+                    f"invoke add-node --name {self.cluster}"
+                )
             )
         error_class = Hopeless if is_hopeless else KubedrillError
         return error_class(message, todo=todo)
@@ -229,11 +231,16 @@ def _suggest_uncordon_and_untaint(nodes: Sequence[NodeSnapshot]) -> Iterator[str
     for node in nodes:
         if node.unschedulable:
             yield (
-                f"{node.name} is cordoned; to let it take pods again: kubectl uncordon {node.name}"
+                ClusterHint(
+                    f"{node.name} is cordoned; to let it take pods again: "
+                    f"kubectl uncordon {node.name}"
+                )
             )
         for taint in node.taints:
             if not taint.startswith(_USUAL_TAINTS):
                 yield (
-                    f"{node.name} has a taint; to remove it: "
-                    f"kubectl taint node {node.name} {taint}-"
+                    ClusterHint(
+                        f"{node.name} has a taint; to remove it: "
+                        f"kubectl taint node {node.name} {taint}-"
+                    )
                 )

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 
+from kubedrill.errors import ClusterHint
 from kubedrill.kube import namespaces
 from kubedrill.kube.client import ApiUnavailable, Kube
 
@@ -27,7 +28,7 @@ _LIMIT_RANGE = re.compile(
 _WEBHOOK_CONFIGURATION_KINDS = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
 
 
-class ReadOnlyHint(str):
+class ReadOnlyHint(ClusterHint):
     """A hint whose command changes nothing, so that it is safe to show for a shared cluster."""
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.reach import ALL
-from kubedrill.errors import InvalidSpec
+from kubedrill.errors import ClusterHint, InvalidSpec
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Plan
 from kubedrill.firewall import gaps, service
 from kubedrill.firewall.rules import Firewall, Purpose
@@ -49,7 +49,7 @@ def require_possible(cluster: Cluster, reach: Sequence[str]) -> None:
         flags = " ".join(f"--reach {target}" for target in (*opened, *closed))
         raise InvalidSpec(
             f"the cluster {spec.name} has a firewall of its own, which blocks {', '.join(closed)}",
-            todo=[f"open that first: invoke up --name {spec.name} {flags}"],
+            todo=[ClusterHint(f"open that first: invoke up --name {spec.name} {flags}")],
         )
 
 

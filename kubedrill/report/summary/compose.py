@@ -39,7 +39,7 @@ _STEPS_BY_RUN_FLAW = {
 
 def summarize(run: Run, context: RunContext) -> RunSummary:
     """Return what the page and the terminal say first about a run."""
-    shorten = partial(words.shorten_nodes, run)
+    shorten = partial(words.shorten_drill_text, run)
     groups, others_met = limit_table.arrange(run)
     grids = _list_grids(run)
     earlier = None
@@ -61,7 +61,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
         word=sentences.name_verdict(run),
         sentence=shorten(sentence),
         details=tuple(map(shorten, _list_details(run))),
-        causes=tuple(map(shorten, all_causes)),
+        causes=tuple(words.shorten_nodes(run, cause) for cause in all_causes),
         next_steps=tuple(dict.fromkeys(next_steps)),
         grids=tuple(grids),
         groups=tuple(_shorten_names(run, groups)),
@@ -86,8 +86,12 @@ def _explain_verdict(run: Run, context: RunContext) -> tuple[str, CauseAndCure]:
     limit = _find_deciding_limit(run)
     if limit:
         diagnosis = causes.explain(run, limit, context.samples, context.history)
-        # Remove the cause from the sentence, because it gets its own line.
-        return sentence.replace(f"; {limit.found.get('explanation')}", ""), diagnosis
+        # The sentence goes without the cause, which gets its own line.
+        if limit.found.get("explanation"):
+            bare = replace(limit, found={**limit.found, "explanation": ""})
+            requirements = tuple(bare if item is limit else item for item in run.requirements)
+            sentence = sentences.describe_verdict(replace(run, requirements=requirements))
+        return sentence, diagnosis
     flaw_requirement = flaws.find_missed(run)
     if flaw_requirement:
         cures = "; ".join(flaw_requirement.found["cures"])
@@ -110,7 +114,7 @@ def _list_grids(run: Run) -> list[Grid]:
 def _shorten_names(run: Run, groups: Sequence[LimitGroup]) -> list[LimitGroup]:
     shortened = []
     for group in groups:
-        rows = [replace(row, name=words.shorten_nodes(run, row.name)) for row in group.rows]
+        rows = [replace(row, name=words.shorten_drill_text(run, row.name)) for row in group.rows]
         shortened.append(replace(group, rows=tuple(rows)))
     return shortened
 

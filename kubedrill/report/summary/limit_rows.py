@@ -36,7 +36,7 @@ def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None
         limit = values["limit"]
         return LimitRow(
             mark,
-            words.to_past_tense(values["what"]),
+            values["what"],
             words.format_seconds(seconds, limit),
             f"{limit:g} s",
             figure=Measurement.exact(seconds),

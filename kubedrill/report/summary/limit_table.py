@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from kubedrill.judge.findings import controllers, failovers
+from kubedrill.judge.limit_words import name_window
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import notes
 from kubedrill.judge.words import requirement_sentences as words
@@ -201,7 +202,7 @@ def _find_period(run: Run, requirement: Requirement, probe: str) -> _Period:
     if numbers:
         return _describe_faults(run, numbers)
     name = requirement.rule.get("when") or "a part of the run"
-    label = re.sub(r"from \d+ s to \d+ s of", "in a part of", name)
+    label = "in a part of the run" if name == name_window(start, end) else name
     return _Period(name, label, start)
 
 
@@ -235,7 +236,7 @@ def _describe_faults(run: Run, numbers: Sequence[int]) -> _Period:
 
 
 def _describe_same_faults(faults: Sequence[FaultSpan]) -> str:
-    """Describe faults of the same name: 'kill node worker-1 and worker-2', or 'kill 3 nodes'."""
+    """Describe faults of one name: 'kill node worker-1 and worker-2', 'kill node [3 nodes]'."""
     name = faults[0].name
     all_targets = []
     for fault in faults:
@@ -243,9 +244,7 @@ def _describe_same_faults(faults: Sequence[FaultSpan]) -> str:
     targets = list(dict.fromkeys(all_targets))
     if len(targets) <= _MAX_NAMED_TARGETS:
         return f"{name} {' and '.join(targets)}".strip()
-    if name.endswith(" node"):
-        return f"{name.removesuffix(' node')} {len(targets)} nodes"
-    return f"{name.removesuffix(' on')} on {len(targets)} nodes"
+    return f"{name} [{len(targets)} nodes]"
 
 
 def _has_own_table(run: Run, requirement: Requirement) -> bool:

@@ -17,7 +17,7 @@ from kubedrill.scenario import timeouts
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab_parts import awaited_pods
 from kubedrill.scenario.output.narrator import Narrator, WaitProgress
-from kubedrill.system import live_line, wait_words
+from kubedrill.system import live_line
 from kubedrill.system.wait import until
 
 T = TypeVar("T")
@@ -113,7 +113,7 @@ class Waiter:
         if is_before_faults and not self._lab.cluster.spec.has_flannel:
             within += baseline.FIRST_POD_EXTRA_SECONDS
         progress = WaitProgress(what, self._narrator, self._lab.now)
-        wait_text = wait_words.describe_wait_for_state(what)
+        wait_text = live_line.describe_wait(what)
 
         def explain_delay() -> KubedrillError | None:
             cause = self._explain_missing_pods(began_at, is_before_faults)

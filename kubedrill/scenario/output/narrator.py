@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import re
 import threading
 from collections.abc import Callable, Iterator
 from typing import Literal
 
 from kubedrill.results import stored_words
 from kubedrill.results.run import PHASES, Phase, Requirement, Step
-from kubedrill.system import live_line, wait_words
+from kubedrill.system import live_line
 from kubedrill.terminal.console import Detail, Passing, Waiting
 
 _LABEL_BY_STATE = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
@@ -28,13 +27,6 @@ def describe_verbosely(requirement: Requirement) -> Detail:
     observation = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
     expectation = requirement.text if requirement.ok else f"expected: {requirement.text}"
     return Detail(f"{_LABEL_BY_STATE[requirement.state]}: {expectation}; saw: {observation}")
-
-
-def describe_target(node: str, role: str) -> str:
-    """Return a sentence about a node. Its role is a noun ('etcd leader'), or begins with a verb."""
-    if re.match(r"(is|has|runs|leads|holds|serves|announces|gets) ", role):
-        return f"{node} {role}"
-    return f"{node} is the {role.removeprefix('the ')}"
 
 
 class Narrator:
@@ -141,9 +133,9 @@ class Narrator:
         Args:
             is_news: print the line even if output is piped and another was printed a moment ago.
         """
-        wait = wait_words.describe_wait_for_state(state)
-        self.awaited = wait_words.append_observed_state(wait, seen)
-        line = wait_words.append_observed_state(wait + live_line.describe_deadline(), seen)
+        wait = live_line.describe_wait(state)
+        self.awaited = live_line.append_observed_state(wait, seen)
+        line = live_line.append_observed_state(wait + live_line.describe_deadline(), seen)
         self._tell(Waiting(line) if is_news else Passing(line))
         # The live line counts down by itself, and a note would hide that.
         live_line.note("")

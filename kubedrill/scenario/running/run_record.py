@@ -30,7 +30,6 @@ from kubedrill.results.run import (
 from kubedrill.scenario import Scenario, discovery, rejudge
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.output import removed_cluster
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.safeguards import probe_traces
 from kubedrill.scenario.sampling import docker_cores
@@ -155,18 +154,6 @@ def note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
         lab.note(
             f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them"
         )
-
-
-def drop_advice_on_cluster(
-    lab: Lab, ending: Ending, doubts: Sequence[RunDoubt]
-) -> tuple[Ending, list[RunDoubt]]:
-    """Take such advice out of the lab's results. Return the ending and the doubts without it."""
-    drop = removed_cluster.drop_advice
-    lab.requirements = list(map(removed_cluster.drop_from_requirement, lab.requirements))
-    lab.notes = list(map(drop, lab.notes))
-    lab.background = list(map(drop, lab.background))
-    bare_doubts = [replace(doubt, reason=drop(doubt.reason)) for doubt in doubts]
-    return replace(ending, error=drop(ending.error)), bare_doubts
 
 
 def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...] | None:

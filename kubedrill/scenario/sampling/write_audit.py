@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import ClusterHint, KubedrillError
 from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes.operations import Operations
 from kubedrill.probes.write import ApiWrite, ledger, save_found
@@ -83,7 +83,8 @@ class WriteAudit:
         """Compare the acknowledged writes among the writer's samples with those read back."""
         if self._stored is None:
             raise KubedrillError(
-                "the writes could not be read back", todo=["see the cluster: invoke status"]
+                "the writes could not be read back",
+                todo=[ClusterHint("see the cluster: invoke status")],
             )
         return lost_writes(ledger(samples), self._stored, restored)
 

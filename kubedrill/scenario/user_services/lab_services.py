@@ -10,7 +10,7 @@ from functools import partial
 from typing import Protocol
 
 from kubedrill.config.node_settings import ZONE
-from kubedrill.errors import KubedrillError, NotFound, TimedOut
+from kubedrill.errors import ClusterHint, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.model import Target
 from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.judge.limits import DOWNTIME, MIN_REQUESTS, RECOVERY_TIME, RequestLimit
@@ -144,7 +144,7 @@ class Services:
             "get", "service", name, "--namespace", namespace, "--output=json", check=False
         )
         if "(NotFound)" in result.output:
-            hint = "see which there are: kubectl get services --all-namespaces"
+            hint = ClusterHint("see which there are: kubectl get services --all-namespaces")
             raise NotFound(f"there is no Service {namespace}/{name}", todo=[hint])
         service: Object | None = json.loads(result.stdout) if result.status == 0 else None
         return service
@@ -365,7 +365,7 @@ class Services:
                     "the probe in the cluster's image is too old to probe your services",
                     todo=[
                         "write the new image: invoke build --image probe.tar",
-                        "then load it: invoke load probe.tar",
+                        ClusterHint("then load it: invoke load probe.tar"),
                     ],
                 )
         silent_probes = {}

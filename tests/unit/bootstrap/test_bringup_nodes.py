@@ -87,7 +87,7 @@ class TestNodes:
 
         run.provider.slow = slow
         run.kubernetes.answers = never_boots
-        assert f"not within {limit} s" in run.fails(spec_of(1, 0))
+        assert f"gave up after {limit} s" in run.fails(spec_of(1, 0))
 
     def test_slow_nodes_get_settings_and_limits_that_follow(self, run: Run) -> None:
         run.provider.slow = 17

@@ -24,7 +24,7 @@ class TestFailure:
     )
     def test_nodes_are_removed_and_logs_kept(self, world: World, command: str) -> None:
         world.breaks(command)
-        with pytest.raises(KubedrillError, match=r"it broke|not within"):
+        with pytest.raises(KubedrillError, match=r"it broke|gave up after"):
             world.up()
         assert world.provider.clusters() == []
         assert world.contexts() == []

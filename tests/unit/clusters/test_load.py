@@ -240,7 +240,7 @@ def test_an_image_that_the_kubelet_never_sees(
     imports.unseen = 1000
     monkeypatch.setattr(load, "_KUBELET_SECONDS", 0)
     with pytest.raises(
-        KubedrillError, match=r"the kubelet sees docker\.io/library/app:1: not within 0 s"
+        KubedrillError, match=r"0 s of waiting for: the kubelet sees docker\.io/library/app:1"
     ):
         run("app:1", nodes)
 

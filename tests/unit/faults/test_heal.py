@@ -40,7 +40,7 @@ class TestHeal:
         with pytest.raises(HealFailed) as caught, inject(BOTH, world.cluster, world.journal):
             world.fails("while iptables", "worker-2")
         assert caught.value.during is None
-        assert "not within" in str(caught.value)
+        assert "gave up after" in str(caught.value)
         assert "invoke heal" in str(caught.value)
         assert not world.journal.is_empty()
         world.mended()

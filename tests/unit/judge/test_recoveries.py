@@ -161,7 +161,7 @@ def test_a_short_total_outage_long_after_the_fault_counts() -> None:
     samples = requests(range(250, 269), failure="timeout")
     headline = sentences.headline(run_of(samples, limit(samples, 10, API), lane=API))
     assert headline.startswith(
-        "FAILED: API reads kept failing for 16.9 s after the fault (allowed: 10 s)"
+        'FAILED: API reads kept failing for 16.9 s in the period "after the fault" (allowed: 10 s)'
     )
 
 
@@ -173,7 +173,7 @@ def test_a_lone_timeout_is_said_and_shown() -> None:
     samples = requests([250], failure="timeout")
     run = run_of(samples, limit(samples, 10))
     assert (
-        "needed no recovery after the fault, apart from one lone timeout; 1 of 450"
+        'needed no recovery in the period "after the fault", apart from one lone timeout; 1 of 450'
         in sentences.headline(run)
     )
     assert (
@@ -233,12 +233,13 @@ def test_a_slow_injection_is_no_part_of_a_recovery(
     [
         (
             EVERY_THIRD,
-            "kept failing for 40.0 s after the fault (allowed: 5 s); "
+            'kept failing for 40.0 s in the period "after the fault" (allowed: 5 s); '
             "134 of 450 requests failed then",
         ),
         (
             NEVER,
-            "kept failing for 44.7 s after the fault, until the fault was undone (allowed: 5 s); "
+            'kept failing for 44.7 s in the period "after the fault", '
+            "until the fault was undone (allowed: 5 s); "
             "150 of 450 requests",
         ),
     ],

@@ -10,7 +10,7 @@ import pytest
 from kubedrill.judge.findings import lost_agents, lost_settings
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.recoveries import SUCCESSES_NEEDED
-from kubedrill.judge.words import plain_reasons, readings, worst_outage
+from kubedrill.judge.words import readings, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import (
     DrillFigure,
@@ -86,7 +86,9 @@ def test_a_time_never_looks_like_its_limit_or_like_0(seconds: float, text: str) 
 
 def test_a_limit_on_a_period_tells_nothing_of_the_rest_of_the_run() -> None:
     later = on_web("gap", 3, between=(30, 40), when="after the drain")
-    assert say(later, down(2, RECOVERED)) == "shop/web was never down after the drain"
+    assert (
+        say(later, down(2, RECOVERED)) == 'shop/web was never down in the period "after the drain"'
+    )
     first = on_web("gap", 3, between=(5, 20))
     assert "kept failing" not in say(first, down(2, replace(RECOVERED, start=20)))
 
@@ -94,7 +96,7 @@ def test_a_limit_on_a_period_tells_nothing_of_the_rest_of_the_run() -> None:
 def test_a_period_after_the_end_of_sampling_has_no_requests() -> None:
     late = on_web("gap", 3, between=(60, 70), when="after the drain")
     late = replace(late, undecided="other", excuse="too few samples")
-    assert say(late, CLEAN) == "no request was sent to shop/web after the drain"
+    assert say(late, CLEAN) == 'no request was sent to shop/web in the period "after the drain"'
 
 
 def test_the_explanation_of_an_outage_follows_it() -> None:
@@ -105,11 +107,22 @@ def test_the_explanation_of_an_outage_follows_it() -> None:
 @pytest.mark.parametrize(
     ("measured", "at_least", "failed", "sentence"),
     [
-        (2, 2, 9, "recovered in 2.0 s after the fault (allowed: 3 s)"),
-        (0, 0, 0, "needed no recovery after the fault"),
-        (0, 0, 1, "needed no recovery after the fault, apart from one lone timeout"),
-        (None, 0, 0, "showed no recovery after the fault (allowed: 3 s)"),
-        (None, 8, 9, "kept failing for 8.0 s after the fault, and did not recover (allowed: 3 s)"),
+        (2, 2, 9, 'recovered in 2.0 s in the period "after the fault" (allowed: 3 s)'),
+        (0, 0, 0, 'needed no recovery in the period "after the fault"'),
+        (
+            0,
+            0,
+            1,
+            'needed no recovery in the period "after the fault", apart from one lone timeout',
+        ),
+        (None, 0, 0, 'showed no recovery in the period "after the fault" (allowed: 3 s)'),
+        (
+            None,
+            8,
+            9,
+            'kept failing for 8.0 s in the period "after the fault", '
+            "and did not recover (allowed: 3 s)",
+        ),
     ],
 )
 def test_a_limit_on_recovery_tells_whether_there_was_one(
@@ -233,20 +246,6 @@ def test_lost_agents_are_counted_and_get_a_cure_if_a_setting_is_the_cause(
     assert lost_agents.find_missed(run) == (item if lost else None)
     cure = "set HOST to the API's load balancer; in a drill, that is ${API_ENDPOINT}"
     assert lost_agents.advise(item.found) == (cure if setting else "")
-
-
-@pytest.mark.parametrize(
-    ("stored", "shown"),
-    [
-        ("not met: the pod runs", "this did not hold: the pod runs"),
-        (
-            "a response: not within 5 s (waited 5.1 s)",
-            "gave up after 5 s of waiting for a response",
-        ),
-    ],
-)
-def test_a_stored_reason_does_not_read_like_a_success(stored: str, shown: str) -> None:
-    assert plain_reasons.reword_reason(stored) == shown
 
 
 def test_readings_have_a_row_for_each_fault_and_a_dash_where_none_was_taken() -> None:

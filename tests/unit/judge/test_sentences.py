@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 from drill_limits import require
+from kubedrill._compat import judging
 from rehearsed import HIT, event, judge, requests
 
-from kubedrill._compat import judging
 from kubedrill.judge import outages, requirements
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.limits import FAILURES, LATENCY, RequestLimit
@@ -65,7 +65,8 @@ def run_of(
         (
             requests([200]),
             gap(WEB, requests([200]), 0, (10, 50), "while a node is down"),
-            "FAILED: default/web was down for 0.1 s while a node was down (allowed: 0 s); "
+            'FAILED: default/web was down for 0.1 s in the period "while a node is down" '
+            "(allowed: 0 s); "
             "1 request failed then",
         ),
         (
@@ -83,7 +84,7 @@ def run_of(
         (
             DOWN,
             gap(WEB, DOWN, 1, (70, 80), "scaling"),
-            'INCONCLUSIVE: no request was sent to default/web during "scaling"',
+            'INCONCLUSIVE: no request was sent to default/web in the period "scaling"',
         ),
         (
             DOWN,
@@ -98,12 +99,12 @@ def run_of(
         (
             DOWN,
             requirements.within("the API is back", 45, 30),
-            "FAILED: it took 45.0 s until the API was back (allowed: 30 s)",
+            'FAILED: it took 45.0 s until "the API is back" (allowed: 30 s)',
         ),
         (
             DOWN,
             requirements.within("power cut: the API is back", 45, 30),
-            "FAILED: power cut: it took 45.0 s until the API was back (allowed: 30 s)",
+            'FAILED: it took 45.0 s until "power cut: the API is back" (allowed: 30 s)',
         ),
         (
             DOWN,
@@ -143,7 +144,7 @@ def test_a_pass_names_the_outage_that_had_a_limit_and_not_one_on_purpose() -> No
         "every write is stored", "9 acknowledged, 0 lost", True, {"kind": "writes"}
     )
     run = run_of({WRITES: samples}, gap(WRITES, samples, 6, (5, 20), "while one is down"), stored)
-    down = "API writes were down for 1.0 s while one was down (allowed: 6 s)"
+    down = 'API writes were down for 1.0 s in the period "while one is down" (allowed: 6 s)'
     assert sentences.headline(run) == f"PASSED: {down}, and no acknowledged write was lost"
 
 
@@ -154,16 +155,10 @@ def test_two_paths_of_one_service_keep_their_paths() -> None:
     )
 
 
-def test_an_awaited_state_does_not_read_as_a_fact() -> None:
-    """The reason is that of a stored report, with the errors of Python that it had."""
-    reason = (
-        "the API responds: not within 60 s (waited 60.0 s); last seen: ApiUnavailable: "
-        "the API does not respond\n"
-        "    ('Connection aborted.', ConnectionResetError(104, 'Connection reset by peer'))"
-    )
-    run = run_of({}, ending=Ending(reason))
-    gave_up = "gave up after 60 s of waiting for the API to respond"
-    assert sentences.headline(run) == f"FAILED: {gave_up}; last seen: the API does not respond"
+def test_the_timeout_of_an_older_run_is_shown_as_it_was_stored() -> None:
+    reason = "the API responds: not within 60 s (waited 60.0 s); last seen: no response"
+    run = run_of({}, ending=Ending(f"{reason}\n    connection reset"))
+    assert sentences.headline(run) == f"FAILED: {reason}"
     assert sentences.list_details(run) == ["    connection reset"]
 
 

@@ -25,7 +25,7 @@ from kubedrill.scenario.checks.agents_check import AgentsCheck
 
 ADDRESSES = {"cp-1": "172.28.0.11", "cp-2": "172.28.0.12", "worker": "172.28.0.101"}
 BALANCER = "172.28.0.2"
-GAVE_UP = "a new pod is scheduled and runs: not within 62 s (waited 62.1 s)"
+GAVE_UP = "gave up after 62 s of waiting for: a new pod is scheduled and runs"
 
 
 class Nodes:
@@ -129,12 +129,11 @@ def make_run(*required: Requirement, ended: str = "", down: range = range(200, 4
 
 
 def test_a_drill_that_gives_up_begins_with_the_worst_that_clients_saw() -> None:
-    wait = "gave up after 62 s of waiting until a new pod is scheduled and runs"
     assert (
         sentences.describe_verdict(make_run(ended=GAVE_UP))
-        == f"the drill's Service was down for 20.0 s; {wait}"
+        == f"the drill's Service was down for 20.0 s; {GAVE_UP}"
     )
-    assert sentences.describe_verdict(make_run(ended=GAVE_UP, down=range(0))) == wait
+    assert sentences.describe_verdict(make_run(ended=GAVE_UP, down=range(0))) == GAVE_UP
 
 
 @pytest.mark.parametrize("ended", ["", GAVE_UP])

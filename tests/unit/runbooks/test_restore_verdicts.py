@@ -236,7 +236,7 @@ def test_writes_must_succeed_again_within_two_minutes(alone: Restore) -> None:
     alone.cluster.silent_probes.add("api-write")
     run = alone.play()
     assert run.verdict != "passed"
-    assert "writes succeed: not within 120 s" in run.reason
+    assert "120 s of waiting for: writes succeed" in run.reason
 
 
 def test_the_time_of_a_restore_counts_from_the_start_of_the_runbook(alone: Restore) -> None:
@@ -312,7 +312,7 @@ def test_an_etcd_that_could_never_be_examined_is_no_pass(
 ) -> None:
     lab, check = alone.run_runbook()
     del alone.cluster.node(FIRST).disk[f"{HOME}/witness.log"]  # each examination reads it
-    with pytest.raises(TimedOut, match="the restored etcd: not within 180 s"):
+    with pytest.raises(TimedOut, match="180 s of waiting for: the restored etcd"):
         check.require_working_cluster()
     assert lab.requirements == []
 

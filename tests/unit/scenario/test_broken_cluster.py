@@ -9,7 +9,7 @@ import run_world
 from fake_node import Call
 from run_world import KUBELET, World
 
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import ClusterHint, KubedrillError
 from kubedrill.judge import quorum
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.findings.flaws import FLAWS_KIND, Flaw, require_none
@@ -21,7 +21,6 @@ from kubedrill.results.observed import ClusterHistory, StateSpan
 from kubedrill.results.run import ProbeInfo, Requirement
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.output.removed_cluster import drop_advice
 from kubedrill.terminal.console import Console
 
 world = run_world.world  # a fixture
@@ -117,9 +116,8 @@ def test_a_lost_quorum_comes_before_the_damage_and_has_its_advice(world: World) 
 def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary: bool) -> None:
     def body(lab: Lab) -> None:
         lab.baseline(0)
-        lab.note("a pod is missing; see why: kubectl describe pod a")
-        lab.require("etcd runs", False, "no; see why: invoke exec a 'cd /; tail log'")
-        lab.doubts.append("nobody looked; see: invoke status")
+        todo = [ClusterHint("see why: invoke exec a"), "or test it: invoke scenario drain"]
+        lab.require("etcd runs", False, str(KubedrillError("no", todo=todo)))
         lab.add_requirement(Requirement("no write is lost", "2 lost", False, proven=True))
         with lab.fault(KUBELET):
             world.broken = run_world.engine_gone
@@ -131,19 +129,7 @@ def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary
     probe = ProbeInfo("own-web", "shop/web", 0.1, "service", "new")
     run = replace(run, lanes=(probe,), figures=(replace(run_world.FIGURES, lane=probe.name),))
     texts = f"{run.reason} {run.ended} {compose.summarize(run, stored.read(run, directory))}"
-    for command in ("kubectl", "invoke exec", "invoke status", "invoke heal", "invoke checkup"):
+    for command in ("invoke exec", "invoke heal", "invoke checkup"):
         assert (command in texts) != is_temporary, command
-    assert "tail log" not in texts or not is_temporary
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        'it broke off; the task "line 3: kubectl delete pod a" failed',
-        "a command failed\n    $ kubectl get nodes",
-        "it is a restore; test it: invoke scenario etcd-disaster --runbook FILE",
-        "no response; last seen: kubectl is missing",
-    ],
-)
-def test_evidence_and_other_advice_stay(text: str) -> None:
-    assert drop_advice(f"{text}; or restore a checkpoint: invoke restore NAME --name a") == text
+    assert "invoke scenario drain" in texts
+    assert KubedrillError("later", todo=[ClusterHint("a hint")]).todo

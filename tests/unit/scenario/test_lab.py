@@ -59,7 +59,9 @@ class TestExpect:
         self, world: World, phase: str, error: type[Exception]
     ) -> None:
         world.narrator.enter(phase)
-        with pytest.raises(error, match=r"^the API responds: not within 5 s .*last seen: 0$"):
+        with pytest.raises(
+            error, match=r"^gave up after 5 s of waiting for: the API responds; last seen: 0$"
+        ):
             world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
         assert world.kinds()[-1] == (
             phase,
@@ -121,8 +123,8 @@ class TestExpect:
         world.lab.expect("it is late", world.clock.monotonic, at_least(14), within=20)
         waiting = [line for line in world.told if line.startswith("waiting")]
         assert [line.partition("; now: ")[0] for line in waiting] == [
-            "waiting for it to be late (giving up in 14 s)",
-            "waiting for it to be late (giving up in 8 s)",
+            "waiting for: it is late (giving up in 14 s)",
+            "waiting for: it is late (giving up in 8 s)",
         ]
 
     @pytest.mark.parametrize("phase", ["assumptions", "fault", "converge"])
@@ -130,7 +132,7 @@ class TestExpect:
         self, world: World, phase: str
     ) -> None:
         world.narrator.enter(phase)
-        with pytest.raises(Inconclusive, match="two pods: not within 5 s"):
+        with pytest.raises(Inconclusive, match="5 s of waiting for: two pods"):
             world.lab.assume("two pods", lambda: 1, at_least(2), within=5)
         assert world.lab.assume("two pods", lambda: 2, at_least(2)) == 2
 

@@ -27,8 +27,8 @@ class TestCluster:
             "lab-control-plane-1": "etcd leader (etcdctl says so)",
             "lab-worker-1": "runs a pod",
         }
-        assert "lab-control-plane-1 is the etcd leader (etcdctl says so)" in world.told
-        assert "lab-worker-1 runs a pod" in world.told
+        assert "lab-control-plane-1: etcd leader (etcdctl says so)" in world.told
+        assert "lab-worker-1: runs a pod" in world.told
 
     def test_facts_are_texts(self, world: World) -> None:
         world.lab.fact("replaced after", 3.5)

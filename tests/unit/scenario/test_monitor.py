@@ -156,7 +156,7 @@ def test_a_probe_that_is_never_answered_ends_a_run_before_it_begins(
     )
     with pytest.raises(
         Inconclusive,
-        match=r"^before any fault: a response on each probe: .*last seen: watch: timed",
+        match=r"^before any fault: gave up .*: a response on each probe.*last seen: watch: timed",
     ):
         monitor.start("")
     assert monitor.names() == []

@@ -91,5 +91,5 @@ class TestNarrator:
     def test_waiting_is_told_and_not_kept(self) -> None:
         story = Story()
         story.narrator.waiting("all nodes are Ready", "1 of 3")
-        assert story.told == ["waiting for all nodes to be Ready; now: 1 of 3"]
+        assert story.told == ["waiting for: all nodes are Ready; now: 1 of 3"]
         assert story.narrator.steps == []

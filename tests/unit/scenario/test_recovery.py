@@ -65,7 +65,7 @@ def test_what_is_missing_is_named(whole: World) -> None:
         "the load balancer uses every control plane": "it uses lab-control-plane-2",
         "all nodes are Ready": "not registered yet: lab-control-plane-1, ",
     }.items():
-        with pytest.raises(Unmet, match=f"{what}: not within 5 s.*{why}"):
+        with pytest.raises(Unmet, match=f"5 s of waiting for: {what}.*{why}"):
             WAITS[what](whole.lab)
 
 

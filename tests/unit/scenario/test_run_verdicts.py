@@ -13,10 +13,10 @@ import pytest
 import run_world
 from fake_computer import Computer
 from fake_node import Call
+from kubedrill._compat.judging import verdict
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
-from kubedrill._compat.judging import verdict
 from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.model import NotUndone
@@ -187,7 +187,7 @@ class TestVerdicts:
     @pytest.mark.parametrize(
         ("body", "judged", "reason"),
         [
-            (unseen, "failed", "the API responds: not within 5 s"),
+            (unseen, "failed", "gave up after 5 s of waiting for: the API responds"),
             (unmet, "failed", "not met: no write is lost: 2 lost"),
             (empty, "inconclusive", "the drill has no requirements"),
             (unsampled, "inconclusive", "nothing was sampled"),

@@ -65,5 +65,5 @@ def test_a_lasting_wait_says_what_is_wrong_and_when_it_gives_up(
 
 
 def test_a_wait_that_nothing_announces_names_itself(read_line: ReadLine) -> None:
-    assert read_line_at(9, read_line) == "waiting: a quorum (giving up in 51 s); now: 1 of 3"
+    assert read_line_at(9, read_line) == "waiting for: a quorum (giving up in 51 s); now: 1 of 3"
     assert read_line() == "working"

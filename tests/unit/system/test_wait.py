@@ -85,7 +85,7 @@ def test_running_out_of_time_says_what_was_waited_for_how_long_and_what_was_last
             every=1,
             clock=clock,
         )
-    assert caught.value.what == "node lab-worker-1: not within 2.5 s (waited 2.5 s)"
+    assert caught.value.what == "gave up after 2.5 s of waiting for: node lab-worker-1"
     assert caught.value.evidence == ("last seen: it is booting",)
 
 
@@ -203,7 +203,7 @@ def test_seen_is_called_once_a_change() -> None:
 
 
 def test_the_real_clock_is_the_default() -> None:
-    with pytest.raises(TimedOut, match=r"waited 0\.0 s"):
+    with pytest.raises(TimedOut, match=r"gave up after 0\.02 s"):
         until(lambda: "down", is_up, within=0.02, what="node", every=0.01)
 
 
@@ -239,7 +239,7 @@ class TestBecause:
             until(
                 lambda: "down", is_up, within=60, what="pods", because=lambda: reason, clock=clock
             )
-        assert caught.value.what == "pods: not within 60 s (waited 60.0 s): 2 nodes are full"
+        assert caught.value.what == "gave up after 60 s of waiting for: pods; 2 nodes are full"
         assert caught.value.evidence == ("last seen: it is down", "w1: 4 of 4 cores")
         assert caught.value.todo == ("add a node",)
 

@@ -42,7 +42,7 @@ def test_a_silent_step_is_shown_in_one_line_that_is_erased() -> None:
     written = on_terminal("with console.step('a ' + 60 * 'x'): pause(2)")
     _, *frames, last = written.split(live_line.ERASE)
     assert frames
-    assert all("waiting for a xx" in frame and len(frame) < 40 for frame in frames)
+    assert all("waiting for: a xx" in frame and len(frame) < 40 for frame in frames)
     assert "waiting" not in last
 
 
