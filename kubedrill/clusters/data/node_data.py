@@ -325,7 +325,7 @@ def suggest_backup(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
     advice = []
     if node.state() != "running":
-        advice.append(ClusterHint(f"start the node: invoke start --name {cluster}"))
+        advice.append(f"start the node: invoke start --name {cluster}")
     command = f"invoke exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
     advice.append(f"to save a directory: {command}")
     return advice

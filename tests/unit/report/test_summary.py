@@ -172,7 +172,7 @@ class TestTable:
         run = replace(report_demo.nothing()[0], requirements=(*met, *missed))
         summary = compose.summarize(run, RunContext())
         assert [row.mark for row in summary.rows] == ["FAIL"] * 3 + ["PASS"] * 6
-        assert (summary.rows[-1].name, summary.others_met) == ("step 12 was done", 6)
+        assert (summary.rows[-1].name, summary.others_met) == ("step 12 is done", 6)
 
     @pytest.mark.parametrize(
         ("outage", "between", "count"),
