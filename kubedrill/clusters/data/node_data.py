@@ -12,7 +12,7 @@ from kubedrill.application.pods import pod_spec
 from kubedrill.clusters.data import node_files
 from kubedrill.clusters.data.node_files import EMPTY, FILES
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.errors import ClusterHint, CommandFailed, KubedrillError
 from kubedrill.kube import volumes
 from kubedrill.kube.components import storage
 from kubedrill.kube.volumes import Item, Volume, is_below
@@ -105,7 +105,7 @@ class Survey:
             "cannot tell which volumes are on the nodes, because the API does not respond; "
             "nothing was deleted",
             evidence=evidence,
-            todo=["see why: invoke status"],
+            todo=[ClusterHint("see why: invoke status")],
         )
 
     def volumes(self) -> list[Volume]:

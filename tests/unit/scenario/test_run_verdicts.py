@@ -13,6 +13,7 @@ import pytest
 import run_world
 from fake_computer import Computer
 from fake_node import Call
+from kubedrill._compat.judging import verdict
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
@@ -186,7 +187,7 @@ class TestVerdicts:
     @pytest.mark.parametrize(
         ("body", "judged", "reason"),
         [
-            (unseen, "failed", "the API responds: not within 5 s"),
+            (unseen, "failed", "gave up after 5 s of waiting for: the API responds"),
             (unmet, "failed", "not met: no write is lost: 2 lost"),
             (empty, "inconclusive", "the drill has no requirements"),
             (unsampled, "inconclusive", "nothing was sampled"),
