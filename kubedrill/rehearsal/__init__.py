@@ -10,6 +10,6 @@ The subpackages are its five steps: plan, install, play, judge and report. Start
 - A "client" is a program of the user's that measures a row instead of a probe.
 - A "kept" connection is a keep-alive connection. A row may have a second probe that uses these.
 - A "drill of controllers" disrupts the control plane, and reads the API server's audit log to check
-  that the user's controllers resume their watches. In its run, `lab.controllers.is_audited` holds.
+  that the user's controllers resume their watches. Its run has `controllers.is_audited`.
 - A "stub" is an object reduced to its apiVersion, kind, name and namespace.
 """

@@ -86,7 +86,7 @@ class Caretaker:
         has_users_plugin = bool(self.plugin)
         within = recovery.PLUGIN_RESTART if has_users_plugin else 60
         try:
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 lambda: self._read_status(self.cluster),
                 lambda health: (health.healthy, health.summary),
                 within=within,
@@ -137,7 +137,7 @@ class Caretaker:
     def _report_imported_settings(self, lab: Lab) -> None:
         """Report how the cluster differs from the settings that the user has imported."""
         spec = self.cluster.spec
-        lab.omissions.extend(omissions.list_all(spec))
+        lab.internal.omissions.extend(omissions.list_all(spec))
         if spec.has_firewall or spec.reach:
             lab.fact("nodes and pods reach", reach.describe(spec.reach or ()))
         if spec.imported.changes:
@@ -194,7 +194,7 @@ class Caretaker:
         """
         if not self._own_namespaces:
             return
-        if lab.is_judged_broken:
+        if lab.internal.is_judged_broken:
             # Its controllers may never finish the deletion. The next drill waits for it.
             flags = ("--ignore-not-found", "--wait=false")
             with contextlib.suppress(KubedrillError):

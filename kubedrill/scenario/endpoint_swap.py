@@ -98,7 +98,7 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
             with contextlib.suppress(KubedrillError):  # a node may still be off
                 # Read which node had the floating address when, before the undo removes the
                 # programs.
-                endpoint.read_holders(lab.spans)
+                endpoint.read_holders(lab.internal.spans)
             lab.say("giving the cluster its own load balancer again")
 
 
@@ -137,7 +137,7 @@ def _await_working_endpoint(lab: Lab) -> None:
             evidence = [*log[-5:], *endpoint.run_checks(host)]
         raise _build_setup_error(f"{program} stopped on {host.node}", evidence)
     try:
-        lab.expect_quietly(
+        lab.internal.expect_quietly(
             lab.api.readyz, lambda response: (response == "ok", response), within=_START_SECONDS
         )
     except TimedOut as error:
@@ -146,7 +146,7 @@ def _await_working_endpoint(lab: Lab) -> None:
             f"the API does not work through {endpoint.layout.name}", evidence
         ) from error
     try:
-        lab.expect_quietly(
+        lab.internal.expect_quietly(
             endpoint.list_failing_checks, lambda failing: (not failing, ""), within=_START_SECONDS
         )
     except TimedOut as error:
@@ -167,7 +167,7 @@ def _restart_clients(lab: Lab) -> None:
     def list_unsynced() -> list[str]:
         return [node.name for node in proxy_nodes if not _has_synced(node)]
 
-    lab.expect_quietly(
+    lab.internal.expect_quietly(
         list_unsynced,
         lambda unsynced: (not unsynced, ", ".join(unsynced)),
         within=90,

@@ -15,20 +15,18 @@ from typing import Any, TypeVar
 from kubedrill.application import secret_objects
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.container_images import load
 from kubedrill.endpoints.running import ApiEndpoint
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.injection import going_back
 from kubedrill.faults.model import ClusterUndo, Fault, Target
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.clock import Jump
 from kubedrill.judge import recoveries
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.findings import omissions
-from kubedrill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.judge.findings.omissions import DrillClaim
-from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
-from kubedrill.judge.load import Excuse, HostLoad
+from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, RequestLimit
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import client, retry, scheduling
 from kubedrill.kube.access import kubeconfig
@@ -37,32 +35,28 @@ from kubedrill.kube.components import etcd
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.probes import own_service
 from kubedrill.providers import speed
-from kubedrill.providers.base import ClusterNodes, Node
+from kubedrill.providers.base import Node
 from kubedrill.providers.base import names as names
-from kubedrill.results.blocked import BlockedTarget
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import (
-    DrillFigure,
     Expectation,
-    FaultSpan,
     OmissionKind,
-    Phase,
     ProbeFigures,
     Requirement,
     Restored,
     RunOmission,
 )
 from kubedrill.scenario import timeouts, workload
-from kubedrill.scenario.checks import baseline, trust
+from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.checks import dns as dns_check
-from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.lab_parts import excusing, fault_block, returning
+from kubedrill.scenario.lab_parts import fault_block, returning
+from kubedrill.scenario.lab_parts.internals import LabInternals
 from kubedrill.scenario.lab_parts.waiter import Waiter
 from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
 from kubedrill.scenario.output.narrator import Narrator, describe_target
 from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.recording.periods import Between, FaultPeriod, as_window
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
-from kubedrill.scenario.sampling import wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.scenario.user_services.lab_services import Services
@@ -84,17 +78,8 @@ class Lab:
         patience: how many times less often slow nodes are polled; 1 if they are not slow. For time
             limits, use `cluster.limit`.
         summary: what the drill has found out, as a sentence. It begins the verdict of a passed run.
-        background: the entries of `notes` that merely explain. They are printed only with
-            `--verbose`.
         doubts: reasons why the run says nothing about the cluster, whatever was measured.
-        excuses: missed time limits for which the host may be at fault. Their requirements are
-            undecided.
-        slow: whether the user has asked for slow drills.
-        only_measures: whether the run has no limits but the user's.
-        readings: further figures for the result's table.
-        spans: when each fault was in place.
-        tasks: the tasks of the user's runbook, for the report's timeline.
-        omissions: at the end of the run, each is judged by the run's `claims`.
+        internal: for kubedrill's own code. It may change in any release, so no drill uses it.
     """
 
     namespace = workload.NAMESPACE
@@ -113,39 +98,21 @@ class Lab:
         self.cluster = cluster
         self.monitor = monitor
         self.now = now
-        self.slow = slow
         self._journal = journal
         self._narrator = narrator
         self.api: Kube = cluster.open_api(timeout=2)
-        self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.stretch_factor(cluster.slowdown)
         self._waiter = Waiter(self, narrator, self._adapt_cause)
-        self.services = Services(self)
-        self.probe_limits = ProbeLimits(self, self._list_periods, self.services.never_had_pod)
+        services = Services(self, self._name_context)
+        self.internal: LabInternals = LabInternals(
+            self, self._waiter, narrator, services, Rollbacks(self), slow=slow
+        )
+        self.probe_limits = ProbeLimits(self, self._list_periods, services.never_had_pod)
         self.endpoint = ApiEndpoint(cluster, now)
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
-        self.has_verified = False
-        self.only_measures = False
-        self.is_dns_moving = False
-        self.expectations: list[Expectation] = []
-        self.readings: list[DrillFigure] = []
-        self.rollbacks = Rollbacks(self)
-        self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []
-        self.spans: list[FaultSpan] = []
-        self.tasks: list[Phase] = []
-        self.omissions: list[RunOmission] = []
-        self.claims: set[DrillClaim] = set()
-        # None until a firewall's record has been read.
-        self.blocked_targets: list[BlockedTarget] | None = None
-        self.accepted_omissions: Sequence[str] = ()
         self.doubts: list[str] = []
-        self.excuses: list[str] = []
-        self.notes: list[str] = []
-        self.background: list[str] = []
-        self.facts: dict[str, str] = {}
-        self.targets: dict[str, str] = {}
         self._report_slowness()
 
     def _report_slowness(self) -> None:
@@ -218,15 +185,16 @@ class Lab:
             clock=self.cluster.clock,
         )
 
-    def context(self) -> str:
+    def _name_context(self) -> str:
         """Return the name of the cluster's context in the user's kubeconfig."""
         return f"{kubeconfig.PREFIX}{self.cluster.spec.name}"
 
     def apply(self, *objects: dict[str, Any]) -> None:
-        """Apply objects in the drill's namespace, which is removed at the end of the run."""
+        """Apply objects, by default in the drill's namespace, which the run removes at its end."""
+        objects = tuple(workload.with_namespace(item) for item in objects)
         secret_objects.register(objects)
         if any(item.get("kind") == "NetworkPolicy" for item in objects):
-            self.claims.add(DrillClaim.POD_NETWORK)
+            self.internal.claims.add(DrillClaim.POD_NETWORK)
         slowdown = self.cluster.slowdown
         tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)
@@ -245,6 +213,11 @@ class Lab:
             raise CommandFailed(
                 error.command, error.status, error.output, error.where, todo=todo
             ) from error
+
+    def load_image(self, image: str) -> None:
+        """Load an image of Docker, or an archive, into every node. It stays there after the run."""
+        self.say(f"loading {image} into every node")
+        load.load(Docker(), image, self.cluster.nodes)
 
     def node_port(self, service: str) -> int | None:
         """Return the node port of one of the drill's Services.
@@ -278,12 +251,12 @@ class Lab:
 
     def fact(self, name: str, value: object) -> None:
         """Add a named fact to the report."""
-        self.facts[name] = str(value)
+        self.internal.facts[name] = str(value)
 
     def note(self, text: str) -> None:
         """Add a line to the event log that the verdict repeats: a fact of the result."""
-        if text not in self.notes:
-            self.notes.append(text)
+        if text not in self.internal.notes:
+            self.internal.notes.append(text)
             self._narrator.detail(text)
 
     def omit(self, text: str, name: str = "", kind: OmissionKind = "untested") -> None:
@@ -292,14 +265,14 @@ class Lab:
         That prevents a pass, unless its kind is exempt, or the user gives `--accept NAME`.
         """
         omission = RunOmission(kind, name or kind, text)
-        self.omissions.append(omission)
+        self.internal.omissions.append(omission)
         if omissions.explain_exemption(omission, set(DrillClaim)):
             self.note(text)
 
     def target(self, chosen: Target) -> Target:
         """Log which node was chosen as a target and why, add that to the report, and return it."""
         source = f" ({chosen.why})" if chosen.why else ""
-        self.targets[chosen.node] = f"{chosen.role}{source}"
+        self.internal.targets[chosen.node] = f"{chosen.role}{source}"
         sentence = describe_target(chosen.node, chosen.role)
         self._narrator.detail(f"{sentence}{source}", summary=sentence)
         return chosen
@@ -332,14 +305,7 @@ class Lab:
         """
         is_url = "://" in what.partition("?")[0]
         parse = own_service.parse_url_flag if is_url else own_service.parse_service_flag
-        return self.add_service(parse(what, good, headers, host))
-
-    def add_service(self, service: own_service.UserService) -> str:
-        """Sample a service as `watch` does.
-
-        Raise if it does not exist, or does not respond even now.
-        """
-        return self.services.add(service)
+        return self.internal.services.add(parse(what, good, headers, host))
 
     def find_watched_node(self, nodes: Sequence[str]) -> Target | None:
         """Choose the node whose loss would hurt the user's watched Services most.
@@ -349,14 +315,14 @@ class Lab:
 
         If a drill calls this and then affects no pod of these Services, their limits are undecided.
         """
-        return self.services.choose_target_node(nodes)
+        return self.internal.services.choose_target_node(nodes)
 
     def await_watched(self) -> None:
         """Wait until the watched Services have all their pods again.
 
         The run then measures their whole outage.
         """
-        self.services.await_pods()
+        self.internal.services.await_pods()
 
     def baseline(
         self,
@@ -384,7 +350,7 @@ class Lab:
         self._narrator.enter("baseline")
         self.from_now()
         with self.quietly():
-            if self.is_dns_moving:
+            if self.internal.is_dns_moving:
                 baseline.await_coredns(self)
             baseline.await_cluster(self, self.cluster)
         if self.probe_limits.hello_linger_seconds:
@@ -397,12 +363,12 @@ class Lab:
             self._await_probes()
         began_at = self.now()
         self.hold(seconds)
-        self.services.watched.record_ready_pods(self.api)
+        self.internal.services.watched.record_ready_pods(self.api)
         baseline.require_probe_pods(self)
         if has_probe_pod and any(service.inside for service in self.monitor.own_services):
-            self.services.require_responses()
+            self.internal.services.require_responses()
         baseline.require_working_probes(
-            self, self.monitor, lambda: self.excuse([(began_at, self.now())])
+            self, self.monitor, lambda: self.internal.excuse([(began_at, self.now())])
         )
         self.moments.pause(HEARTBEAT_SECONDS)
 
@@ -417,7 +383,7 @@ class Lab:
 
     def _start_sampling(self, pod_node: str, every: float, baseline_seconds: float) -> None:
         """Start all probes, and log that. `pod_node` gets the probe pod; '' for no such pod."""
-        self.monitor.recorder.services = self.services.list_selectors()
+        self.monitor.recorder.services = self.internal.services.list_selectors()
         with live_line.waiting_for("an idle host, and a first response to each probe"):
             pace = self.monitor.start(pod_node, every)
         if pace:
@@ -456,8 +422,11 @@ class Lab:
         `whole` describes the same undo for the journal, so that `invoke heal` can run it if this
         process is killed.
         """
-        self.rollbacks.require_consent(whole)
-        with going_back(whole, self._journal, back), self.rollbacks.recording_losses(whole):
+        self.internal.rollbacks.require_consent(whole)
+        with (
+            going_back(whole, self._journal, back),
+            self.internal.rollbacks.recording_losses(whole),
+        ):
             yield
 
     # Waiting
@@ -518,7 +487,7 @@ class Lab:
         # The report has a row for each call of a drill's own.
         frame = inspect.currentframe()
         caller = frame.f_back.f_globals.get("__name__", "") if frame and frame.f_back else ""
-        record = [] if caller.startswith("kubedrill.") else self.expectations
+        record = [] if caller.startswith("kubedrill.") else self.internal.expectations
         try:
             state = self._waiter.expect(what, read, check, within, predicted, every)
         except (Unmet, Inconclusive):
@@ -553,40 +522,13 @@ class Lab:
         if not holds:
             raise Inconclusive(f"{what}: {detail}")
 
-    def expect_quietly(
-        self,
-        read: Callable[[], T],
-        check: Callable[[T], object],
-        *,
-        within: float,
-        what: str = "a settled cluster",
-        every: float = 0.5,
-    ) -> T:
-        """Wait as `expect` does, but without a line in the event log.
-
-        Raise TimedOut if the check does not hold in time.
-        """
-        return self._waiter.poll(what, read, check, within, every)
-
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
         """Call `read`, and retry it while the API does not respond. Raise TimedOut in the end."""
-        return self.expect_quietly(read, lambda _: (True, "read"), within=within, what="a response")
+        return self.internal.expect_quietly(
+            read, lambda _: (True, "read"), within=within, what="a response"
+        )
 
     # Requirements
-
-    @property
-    def is_judged_broken(self) -> bool:
-        """Whether the drill itself has found the cluster broken.
-
-        Nothing waits for the cluster then, and its state is no reason to doubt the run.
-        """
-        kinds = (rules.CLUSTER_INTACT, FLAWS_KIND)
-        return any(item.kind in kinds and not item.ok for item in self.requirements)
-
-    @property
-    def has_default_limits(self) -> bool:
-        """Whether probes are judged without being named. A rehearsal judges its own rows."""
-        return not (self.only_measures or self.services.has_table or self.services.is_rehearsal)
 
     def verify(self) -> None:
         """Wait until all probes work again, stop sampling, and begin to check requirements.
@@ -595,18 +537,20 @@ class Lab:
         """
         began_at = self.now()
         down_probes: Sequence[str] = ()
-        if not self.is_judged_broken:
+        if not self.internal.is_judged_broken:
             down_probes = self.monitor.await_proven_recoveries()
         # While a fault is in place, probes are meant to stay down.
-        must_return = bool(down_probes) and self.has_default_limits and self._journal.is_empty()
+        must_return = (
+            bool(down_probes) and self.internal.has_default_limits and self._journal.is_empty()
+        )
         down_probes = returning.await_probes(self, down_probes) if must_return else ()
         self._narrator.enter("verify")
         self.monitor.stop()
-        self.monitor.complete(tries_once=self.is_judged_broken)
-        self.has_verified = True
+        self.monitor.complete(tries_once=self.internal.is_judged_broken)
+        self.internal.has_verified = True
         returning.require_probes(self, down_probes, began_at)
         # Check the user's pods now, since the drill may restore a checkpoint next.
-        self.services.watched.detect_hits(self.api)
+        self.internal.services.watched.detect_hits(self.api)
 
     def require(self, text: str, ok: object, measured: object = "") -> None:
         """Require something of the run, such as 'no write is lost'.
@@ -615,7 +559,7 @@ class Lab:
         every `require_*`, a miss counts for the verdict, but the drill goes on.
         """
         holds, detail = check_results.describe(ok, measured)
-        self.add_requirement(Requirement(text, detail, holds))
+        self.internal.add_requirement(Requirement(text, detail, holds))
 
     def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled on this kind of cluster.
@@ -626,27 +570,15 @@ class Lab:
 
     def figures(self, probe: str) -> ProbeFigures:
         """Return the figures of a probe. They are available once sampling has ended."""
-        figures = self.monitor.figures(probe, self.windows())
+        figures = self.monitor.figures(probe, self.internal.windows())
         samples = self.monitor.samples()[probe]
         probe_info = self.monitor.find_probe(probe)
         return recoveries.add_to_figures(figures, probe_info, samples, self._list_periods())
 
     def _list_periods(self) -> list[recoveries.Period]:
-        return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
-
-    def span(self) -> tuple[float, float]:
-        """Return the (start, end) of the newest fault, as in `windows`."""
-        return self.windows()[-1]
-
-    def windows(self) -> list[tuple[float, float]]:
-        """Return the (start, end) of each fault so far, in seconds of the run.
-
-        A window starts when the injection began, and ends with the undo, or now if that has failed.
-        """
-        return [
-            (span.injected, span.healed if span.healed is not None else self.now())
-            for span in self.spans
-        ]
+        return recoveries.list_periods(
+            self.internal.spans, self._narrator.steps, self._narrator.phases
+        )
 
     def require_downtime(
         self,
@@ -662,7 +594,7 @@ class Lab:
         Args:
             at_most: the limit in seconds; with 0, every request of the probe must have succeeded.
             between: count only outages that began, or may have begun, in this (start, end) of the
-                run, such as `span()`; None for the whole run.
+                run, such as a `FaultPeriod`; None for the whole run.
             when: describes that part, for the report; '' names its start and end.
             by_chance: single requests fail by chance, as long as some of them still go to a dead
                 pod. On a busy host requests are rare, and many in a row may fail without an outage.
@@ -714,7 +646,7 @@ class Lab:
         """
         check_results.require_in_order((began, ended))
         requirement = rules.within(text, ended - began, at_most, every)
-        self.add_requirement(requirement, [(began, ended)], at_most)
+        self.internal.add_requirement(requirement, [(began, ended)], at_most)
 
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
         """Require that no two of these probes had their connections refused at the same time.
@@ -722,14 +654,16 @@ class Lab:
         `what` names the probes' targets. Only the order of events matters, so a slow host is no
         excuse.
         """
-        self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in probes]))
+        self.internal.add_requirement(
+            rules.never_together(what, [self.figures(probe) for probe in probes])
+        )
 
     def require_writes(self, restored: Restored | None = None) -> None:
         """Require that every write which the API acknowledged to the probe is stored, in order.
 
         `restored` describes a restore of etcd. The writes that it has discarded are exempt.
         """
-        self.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
+        self.internal.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
 
     def require_linearizable(self, restored: Restored | None = None) -> None:
         """Require that the probes' reads and writes are linearizable.
@@ -737,7 +671,7 @@ class Lab:
         Call this last: it may have to compile the checker first.
         """
         judgement = self.monitor.linearizable(self.say, restored)
-        self.add_requirement(rules.linearizable(judgement, restored))
+        self.internal.add_requirement(rules.linearizable(judgement, restored))
 
     def require_seen(
         self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float
@@ -749,67 +683,13 @@ class Lab:
         began_at = self.now()
         try:
             with live_line.showing(wait_words.describe_wait_for_state(text)):
-                self.expect_quietly(read, check, within=within)
+                self.internal.expect_quietly(read, check, within=within)
         except TimedOut as error:
             requirement = Requirement(text, "; ".join(error.evidence), False)
             may_be_slowness = timeouts.ran_out_of_time(error)
-            self.add_requirement(requirement, [(began_at, self.now())] if may_be_slowness else ())
+            self.internal.add_requirement(
+                requirement, [(began_at, self.now())] if may_be_slowness else ()
+            )
             return False
         self.require(text, True, f"after {self.now() - self._waiter.timed_from:.1f} s")
         return True
-
-    def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
-        """Require that the host never slept, and that each probe had a good response."""
-        trust.require_sound_run(self, jumps)
-
-    def host_load(self) -> HostLoad:
-        """Return how busy this host's cores were so far, and how long the nodes waited for them."""
-        return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slowdown)
-
-    def too_slow(self) -> Excuse | None:
-        """Return the excuse for a time limit that slow nodes missed; None if they are not slow."""
-        return self.host_load().excuse_slow_nodes()
-
-    def excuse(
-        self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0
-    ) -> Excuse | None:
-        """Return why the host may have caused these delays; None if the cluster caused one.
-
-        Args:
-            moments: the (start, end) of each delay. By default, the whole run counts.
-            at_most: the seconds that each delay was allowed to take.
-        """
-        delays = moments or [(0.0, self.now())]
-        excuse = excusing.for_delays(self.host_load(), delays, at_most)
-        is_refused = bool(excuse and moments) and excusing.end_in_refusals(delays, self.monitor)
-        return None if is_refused else excuse
-
-    def add_requirement(
-        self,
-        requirement: Requirement,
-        moments: Sequence[tuple[float, float]] = (),
-        at_most: float = 0,
-    ) -> None:
-        """Record a requirement, as undecided if there is an excuse for missing it.
-
-        Args:
-            moments: the (start, end) of each delay that made it fail. If the host was overloaded
-                during all of them, that is an excuse.
-            at_most: the seconds that each delay was allowed to take.
-        """
-        requirement = omissions.accept(requirement, self.accepted_omissions)
-        requirement = excusing.mark_if_untested(
-            requirement, self.services.untested_reasons, self.monitor
-        )
-        excuse = None
-        is_about_time = bool(moments) or requirement.kind == "within"
-        if not requirement.ok and is_about_time:
-            excuse = self.excuse(moments, at_most)
-        requirement = rules.with_excuse(requirement, excuse)
-        was_host_slow = requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES)
-        if excuse or was_host_slow:
-            self.excuses.append(
-                f"{requirement.text}: {requirement.measured} ({requirement.excuse})"
-            )
-        self.requirements.append(requirement)
-        self._narrator.requirement(requirement)

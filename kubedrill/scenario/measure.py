@@ -51,7 +51,7 @@ def measurement(seconds: float) -> Scenario:
 
 def _measure(lab: Lab, seconds: float) -> None:
     """Deploy `hello`, sample for some seconds, and report the outages."""
-    lab.only_measures = True
+    lab.internal.only_measures = True
     lab.apply(workload.deployment("hello", replicas=2), workload.service("hello"))
     workload.await_hello(lab, replicas=2, within=300, every=1)
     try:
@@ -71,7 +71,7 @@ def _measure(lab: Lab, seconds: float) -> None:
         lab.say("Ctrl-C has ended the measurement")
     lab.verify()
     _report_outages(lab)
-    excuse = lab.excuse()
+    excuse = lab.internal.excuse()
     if excuse:
         lab.say(f"outages may be caused by the host: {excuse}")
     # The only requirement: no write that the API has acknowledged is lost.

@@ -10,12 +10,12 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.judge import causes, dns_outages, failures, limits, recovery_limits, requirements
 from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
-from kubedrill.judge.load import HostLoad
 from kubedrill.judge.measurement import from_stored
 from kubedrill.judge.outages import MAX_PAUSE_SECONDS
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample, Window
+from kubedrill.scenario.observer import InternalsView
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
 
@@ -45,11 +45,8 @@ class SampledRun(Protocol):
 
     def figures(self, probe: str) -> ProbeFigures: ...
 
-    def windows(self) -> list[Window]: ...
-
-    def host_load(self) -> HostLoad: ...
-
-    def add_requirement(self, requirement: Requirement) -> None: ...
+    @property
+    def internal(self) -> InternalsView: ...
 
 
 class ProbeLimits:
@@ -125,7 +122,7 @@ class ProbeLimits:
         requirement = requirements.judge_requests(limit, figures, samples[probe], sampling, when)
         if counts_failures:
             requirement = requirements.as_no_failure(requirement, sampling.probe.title, figures)
-        lab.add_requirement(requirement)
+        lab.internal.add_requirement(requirement)
         return from_stored(requirement.found["measured"])
 
     def _describe_sampling(
@@ -137,11 +134,11 @@ class ProbeLimits:
     ) -> limits.Sampling:
         """Return the circumstances under which a probe was sampled, such as the host's load."""
         lab = self._lab
-        load = lab.host_load()
+        load = lab.internal.host_load()
         probe_info = lab.monitor.find_probe(probe)
         # Even a limit of 0 s tolerates a pause of this length between two requests.
         tolerated_pause = MAX_PAUSE_SECONDS * lab.cluster.slowdown
-        fault_starts = [start for start, _ in lab.windows()]
+        fault_starts = [start for start, _ in lab.internal.windows()]
         return requirements.describe_sampling(
             probe_info,
             figures,
@@ -191,7 +188,9 @@ class ProbeLimits:
         window = (period.start, min(period.end, lab.now()))
         fault_in_place = None if of_undo else period.in_place
         limit = RequestLimit(RECOVERY_TIME, at_most, window, fault_in_place)
-        sampling = limits.Sampling(lab.monitor.find_probe(probe), lab.now(), load=lab.host_load())
+        sampling = limits.Sampling(
+            lab.monitor.find_probe(probe), lab.now(), load=lab.internal.host_load()
+        )
         return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
 
     def require_recovery(

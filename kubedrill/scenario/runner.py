@@ -26,6 +26,7 @@ from kubedrill.results.live import DrillProgress, Live
 from kubedrill.results.run import Run, RunInvocation, Sample
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
+from kubedrill.scenario.checks import trust
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import repeat_command, result_screen
 from kubedrill.scenario.output.narrator import Narrator
@@ -266,7 +267,7 @@ def _sample_and_judge(
     drill_ending = _prepare_and_call(drill, caretaker, lab, directory, watching)
     ending, doubts = wind_down.finish(drill_ending, caretaker, lab, watching)
 
-    lab.require_trustworthy(clock.jumps())
+    trust.require_sound_run(lab, clock.jumps())
     run_record.note_limits_of_kube_proxy(lab, caretaker.plugin)
     narrator.end()
     cpu_usage = stopwatch.taken()
@@ -282,7 +283,7 @@ def _sample_and_judge(
     reasons = tuple(doubt.reason for doubt in doubts)
     pass_doubts = tuple(doubt.reason for doubt in doubts if doubt.voids_nothing)
     samples = lab.monitor.samples()
-    blocked = tuple(lab.blocked_targets or ())
+    blocked = tuple(lab.internal.blocked_targets or ())
     return Measured(judged_run, directory, samples, ending, reasons, keep, pass_doubts, blocked)
 
 

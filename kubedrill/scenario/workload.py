@@ -309,6 +309,15 @@ def namespace() -> dict[str, Any]:
     }
 
 
+def with_namespace(item: dict[str, Any]) -> dict[str, Any]:
+    """Return the object in the drill's namespace, unless it names another.
+
+    kubectl ignores the namespace of a cluster-scoped object.
+    """
+    namespace = item["metadata"].get("namespace") or NAMESPACE
+    return {**item, "metadata": {**item["metadata"], "namespace": namespace}}
+
+
 def manifest(*objects: dict[str, Any]) -> str:
     """Return objects, and the namespace for them, as YAML for `kubectl apply`."""
     return to_yaml([namespace(), *objects])

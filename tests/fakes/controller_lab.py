@@ -40,6 +40,7 @@ class ControllerLab:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.time = 100.0
+        self.internal = self
         self.requests = [watch(DNS, 1), watch(DNS, 110)]
         self.containers = [ContainerRun(pod, "main", 0, 0, True) for pod in (DNS, FIRST, SECOND)]
         self.holder = "mirror-1"

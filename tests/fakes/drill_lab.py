@@ -36,6 +36,7 @@ class DrillLab:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
+        self.internal = self
         self.endpoint = ApiEndpoint(cluster, float)
         self.services = SimpleNamespace(is_rehearsal=False)
         self.probe_limits = SimpleNamespace()

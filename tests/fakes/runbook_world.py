@@ -275,7 +275,7 @@ class RunbookWorld:
         self._effects = effects
 
         def body(lab: Lab) -> None:
-            lab.accepted_omissions = self.accepted
+            lab.internal.accepted_omissions = self.accepted
             drill(lab)
 
         return self.world.run(body)[0]

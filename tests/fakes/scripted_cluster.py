@@ -212,6 +212,7 @@ class ScriptedCluster:
         self.removed_when_run: dict[str, list[str]] = {}
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
+        self.internal = self
         self._numbers = itertools.count()
         self._nodes = [
             SimpleNamespace(

@@ -165,7 +165,11 @@ def find_undisturbed_node(lab: Lab) -> Node:
     Normal events disrupt workers, so this is a control plane node. In a drill of controllers, it is
     a worker. Call this before a fault.
     """
-    return list_pod_workers(lab)[-1] if lab.controllers.is_audited else lab.control_planes()[0]
+    return (
+        list_pod_workers(lab)[-1]
+        if lab.internal.controllers.is_audited
+        else lab.control_planes()[0]
+    )
 
 
 def build_helper_pod(name: str, node: str, container: Object) -> dict[str, Any]:
@@ -328,13 +332,13 @@ def await_system_pods(lab: Lab) -> None:
         proxies = lab.api.pods("kube-system", "k8s-app=kube-proxy")
         if any(pod.deleting or not pod.ready for pod in proxies):
             return False, "kube-proxy is still starting"
-        workers = [] if lab.controllers.is_audited else names(lab.workers())
+        workers = [] if lab.internal.controllers.is_audited else names(lab.workers())
         pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
         living = [pod for pod in pods if not pod.deleting]
         moved = all(pod.ready and pod.node not in workers for pod in living)
         return moved, "CoreDNS is still moving"
 
-    lab.expect_quietly(are_ready, lambda result: result, within=60)
+    lab.internal.expect_quietly(are_ready, lambda result: result, within=60)
 
 
 def _build_dns_patch_command(label_value: str | None) -> str:

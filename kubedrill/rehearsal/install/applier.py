@@ -87,7 +87,7 @@ class Applier:
         excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED
         # Run prerequisites on the control plane, where no event disrupts them. A drill of
         # controllers disrupts the control plane itself, so there they stay on the workers.
-        if not is_judged and not self._lab.controllers.is_audited:
+        if not is_judged and not self._lab.internal.controllers.is_audited:
             objects = fitting.pin_to_control_plane(objects)
         fitted = fitting.fit(
             objects, manifests.inventory, adjustments.read_cluster_resources(self._lab)
@@ -231,7 +231,7 @@ class Applier:
             self._undo.enter_context(
                 kube_proxy.request_cpu(lab, leave_in_place=not self._site.is_borrowed)
             )
-            if not lab.controllers.is_audited:
+            if not lab.internal.controllers.is_audited:
                 self._undo.enter_context(
                     adjustments.move_dns_to_control_plane(lab, move_back=self._moves_dns_back)
                 )

@@ -192,7 +192,7 @@ def _test_routes(
 
     # A timeout is no error here: `judge_routes` reports each route that does not work.
     with contextlib.suppress(TimedOut):
-        lab.expect_quietly(send, all_work, within=_START_SECONDS, every=0.1)
+        lab.internal.expect_quietly(send, all_work, within=_START_SECONDS, every=0.1)
     return statuses
 
 

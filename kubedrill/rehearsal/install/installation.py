@@ -218,7 +218,7 @@ def _start_other_sources(
     for number, (client, row) in enumerate(clients_with_rows, 1):
         # This client measures a Service, not a workload.
         if row.name not in plan.rows.workloads_by_client:
-            lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
+            lab.internal.services.watched.add(plan.rows.probes[row.name], services[row.service])
         running = clients.run(lab, site, client, row, number)
         sources_by_row[row.name] = undo.enter_context(running)
     for row in plan.rows.filter_by_kind(RowKind.PODS):
@@ -233,7 +233,7 @@ def _add_probes(
     """Register the probes with the probe pod. Return the rows with their keep-alive probes."""
 
     def add_probe(probe: UserService) -> str:
-        return lab.services.add(probe, services.get(get_service_name(probe)))
+        return lab.internal.services.add(probe, services.get(get_service_name(probe)))
 
     for probe in rows.probe_pod_requests.values():
         add_probe(probe)
@@ -241,7 +241,7 @@ def _add_probes(
     request_rows = [row for row in rows.filter_by_kind(RowKind.REQUEST) if row.service in services]
     # The keep-alive probes also hold a request open on each stopping pod, for which they must watch
     # the endpoints. Drills of controllers do without that.
-    if request_rows and not lab.controllers.is_audited:
+    if request_rows and not lab.internal.controllers.is_audited:
         undo.enter_context(adjustments.let_probes_watch_endpoints(lab, site.console))
         for row in request_rows:
             service = services[row.service]

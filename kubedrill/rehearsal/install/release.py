@@ -146,7 +146,9 @@ class Release:
             return [row for row in failing_rows if row not in retired]
 
         with contextlib.suppress(TimedOut):
-            lab.expect_quietly(list_awaited, lambda rows: (not rows, ""), within=_RESPOND_SECONDS)
+            lab.internal.expect_quietly(
+                list_awaited, lambda rows: (not rows, ""), within=_RESPOND_SECONDS
+            )
             return
         failing = list_awaited()
         if failing:

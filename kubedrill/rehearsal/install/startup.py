@@ -132,7 +132,7 @@ class Startup:
             return not jobs, ", ".join(jobs)
 
         with contextlib.suppress(TimedOut):
-            self._lab.expect_quietly(
+            self._lab.internal.expect_quietly(
                 self._poll, have_ended, within=application.timeout, what="the end of the Jobs"
             )
         application.running_jobs |= _name_running_jobs(self._lab.read(self._poll))

@@ -223,7 +223,7 @@ class Application:
 
         # A timeout is no error: the verdict allows for a pod whose end was not seen.
         with contextlib.suppress(TimedOut):
-            self._lab.expect_quietly(
+            self._lab.internal.expect_quietly(
                 list_unrecorded_deletions, lambda ends: (not ends, ""), within=5
             )
 
@@ -377,7 +377,7 @@ class Application:
             return not ending, ", ".join(ending)
 
         try:
-            self._lab.expect_quietly(self.inventory, none_is_ending, within=within)
+            self._lab.internal.expect_quietly(self.inventory, none_is_ending, within=within)
         except TimedOut as error:
             self._lab.say(f"old pods are still ending: {'; '.join(error.evidence)}")
 

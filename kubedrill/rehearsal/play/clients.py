@@ -247,7 +247,7 @@ def run(
     with adjustments.add_objects(lab, site.console, added):
         source = _RunningClient(lab, row, name)
         try:
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 source.is_failing, lambda fails: (not fails, ""), within=_FIRST_RESULT_SECONDS
             )
         except TimedOut as error:

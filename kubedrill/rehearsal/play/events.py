@@ -191,7 +191,7 @@ def _find_returned_pods(lab: Lab, app: Application, node: str) -> dict[str, str]
     are_scheduled, _ = _check_scheduled(inventory)
     if not are_scheduled:
         with contextlib.suppress(TimedOut):
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 app.inventory, _check_scheduled, within=_SCHEDULING_SECONDS, every=POLL_SECONDS
             )
         inventory = lab.read(app.inventory)

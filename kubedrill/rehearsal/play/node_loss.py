@@ -231,13 +231,15 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
 
     try:
         timeout = app.timeout / 2
-        inventory = lab.expect_quietly(
+        inventory = lab.internal.expect_quietly(
             app.inventory, is_replaced, within=timeout, every=POLL_SECONDS
         )
         if _list_stuck(inventory, lost):
             lab.hold(_PAUSE_SECONDS)
         else:  # without a readiness probe, a pod is ready before it serves
-            lab.expect_quietly(app.failing_rows, all_respond, within=20, every=POLL_SECONDS)
+            lab.internal.expect_quietly(
+                app.failing_rows, all_respond, within=20, every=POLL_SECONDS
+            )
     except TimedOut as error:
         evidence = "; ".join(error.evidence)
         lab.say(f"the application does not recover without the lost nodes: {evidence}")

@@ -80,7 +80,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     settings = installed.plan.settings
     left_out: dict[str, str] = {}
     # An event looks at the pods itself. A drill relies on the lab's checks until it has ended.
-    lab.services.has_table = drill is None
+    lab.internal.services.has_table = drill is None
     with pod_history.record_pods(lab, application.selector, application.history):
         try:
             if drill is None:
@@ -103,13 +103,15 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     for probe in application.rows.probe_pod_requests.values():
         lab.figures(probe.probe_name)  # raises if the probe has no samples
     # The result table shows which Services no fault has affected, so the run needs no such notes.
-    lab.services.has_table = True
+    lab.internal.services.has_table = True
     conditions = _complete_conditions(lab, installed, unwatched, has_drill=drill is not None)
     if drill is None:
         natures = {event.kind.nature for event in events}
         has_aimed = not natures.isdisjoint((EventCategory.PLANNED, EventCategory.CRASH))
     else:
-        has_aimed = lab.services.must_be_hit or lab.services.watched.was_asked_for_target
+        has_aimed = (
+            lab.internal.services.must_be_hit or lab.internal.services.watched.was_asked_for_target
+        )
     return Played(tuple(events), conditions, pods, left_out, has_aimed), more_samples
 
 
@@ -154,15 +156,15 @@ def prepare_drill(
         return
     settings = plan.settings
     if is_borrowed:
-        lab.controllers.bystanders = set(
+        lab.internal.controllers.bystanders = set(
             workloads.map_pods_to_workloads(lab.read(lab.api.pods)).values()
         )
-    lab.controllers.has_requests = bool(settings.service or settings.clients)
-    lab.controllers.baseline = plan.controller_times.get(drill.name, {})
-    lab.controllers.within = settings.controllers.within
-    lab.controllers.is_set_by_user = settings.controllers.is_firm
-    lab.controllers.restarts = settings.controllers.restarts
-    lab.controllers.reactions = list_reactions(lab, settings)
+    lab.internal.controllers.has_requests = bool(settings.service or settings.clients)
+    lab.internal.controllers.baseline = plan.controller_times.get(drill.name, {})
+    lab.internal.controllers.within = settings.controllers.within
+    lab.internal.controllers.is_set_by_user = settings.controllers.is_firm
+    lab.internal.controllers.restarts = settings.controllers.restarts
+    lab.internal.controllers.reactions = list_reactions(lab, settings)
     with audit_switch.keep_log_enabled(lab):
         yield
 
@@ -391,7 +393,7 @@ def _play_drill(
     kind = EventKind.for_drill(drill.name)
     _verify_before(lab, settings, kind, is_first=True)
     start = lab.now()
-    lab.services.is_rehearsal = True
+    lab.internal.services.is_rehearsal = True
     drill.body(lab)
     _omit_unmeasured_controllers(lab)
     probes = {probe.probe_name for probe in application.rows.probe_pod_requests.values()}
@@ -407,7 +409,7 @@ def _omit_unmeasured_controllers(lab: Lab) -> None:
     for item in controllers.read_observations(lab.requirements):
         if not isinstance(item, Unmeasured) or item.is_doubt or item.reason not in _CONTROLLER_GAPS:
             continue
-        if workloads.is_users(item.name) and item.name not in lab.controllers.bystanders:
+        if workloads.is_users(item.name) and item.name not in lab.internal.controllers.bystanders:
             lab.omit(item.describe(), f"controller:{item.name}")
 
 
@@ -416,7 +418,9 @@ def _record_drill(
 ) -> EventPart:
     """Return the record of a drill that has just ended: its time span, rows and lost nodes."""
     rows = application.rows.all
-    hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.probe_name)}
+    hit_services = {
+        row.service for row in rows if lab.internal.services.watched.was_hit(row.probe_name)
+    }
     # A drill of controllers disrupts the control plane, and so affects every row.
     hit = tuple(row.name for row in rows if drill.controllers or row.service in hit_services)
     part = EventPart(drill.name, start, hit, end=lab.now())
@@ -434,7 +438,7 @@ def _record_drill(
 
 def _was_fault_target(lab: Lab, node: str) -> bool:
     """Return whether one of the run's faults was aimed at a node."""
-    return any(node in span.target.replace(",", " ").split() for span in lab.spans)
+    return any(node in span.target.replace(",", " ").split() for span in lab.internal.spans)
 
 
 def _verify_before(

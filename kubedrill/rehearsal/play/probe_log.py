@@ -64,5 +64,7 @@ def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:
 
     # Allow for two timeouts: a request that hangs must end before the next one is sent.
     with contextlib.suppress(TimedOut):
-        lab.expect_quietly(lambda: read_newest(lab), all_ended, within=2 * SLOW_TIMEOUT_SECONDS)
+        lab.internal.expect_quietly(
+            lambda: read_newest(lab), all_ended, within=2 * SLOW_TIMEOUT_SECONDS
+        )
     return ended

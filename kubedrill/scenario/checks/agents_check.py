@@ -112,7 +112,7 @@ class AgentsCheck:
         # An overloaded host can excuse a slow reconnection, but not agents that are configured with
         # the dead server.
         excusable_windows = [] if are_tied_to_dead_node else [(died_at, lab.now())]
-        lab.add_requirement(requirement, excusable_windows)
+        lab.internal.add_requirement(requirement, excusable_windows)
 
     def _await_data(self, plugin_name: str, nodes: list[str], died_at: float) -> list[str]:
         """Wait until the nodes' agents get data from the API. Return the nodes that got none."""
@@ -134,7 +134,7 @@ class AgentsCheck:
             contextlib.suppress(TimedOut),
             live_line.waiting_for(f"the agents of {plugin_name} to reach the API"),
         ):
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 update_silent_nodes,
                 lambda remaining: (not remaining, ", ".join(remaining)),
                 within=seconds_left,

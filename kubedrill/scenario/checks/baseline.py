@@ -109,7 +109,7 @@ def require_working_probes(
         return [name for name in monitor.names() if not monitor.works(name)]
 
     try:
-        lab.expect_quietly(
+        lab.internal.expect_quietly(
             list_failing_probes,
             lambda names: (not names, ", ".join(names)),
             within=RECOVERY_TIMEOUT,

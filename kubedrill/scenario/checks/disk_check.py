@@ -151,7 +151,7 @@ class DiskCheck:
             lost_lease=not self._is_manager_running(),
         )
         self.steps.append(step)
-        lab.readings += step.list_readings()
+        lab.internal.readings += step.list_readings()
         lab.say(f"{step}: {', '.join(step.harms) or 'nothing gave way'}")
 
     def await_quick_syncs(self) -> None:
@@ -200,7 +200,7 @@ class DiskCheck:
 
         def becomes_unready(name: str) -> bool:
             with contextlib.suppress(TimedOut):
-                lab.expect_quietly(
+                lab.internal.expect_quietly(
                     lambda: client.list_unready_servers({name: self._servers[name]}),
                     lambda reasons: (bool(reasons), ""),
                     # `within` is multiplied by the nodes' slowness, which `seconds` already

@@ -139,7 +139,7 @@ class FailoverCheck:
             )
             detail = f"it was interrupted after {several(len(self._played_faults), 'fault')}"
             unfinished = Requirement("the drill runs to its end", detail, False, undecided="other")
-            self._lab.add_requirement(unfinished)
+            self._lab.internal.add_requirement(unfinished)
             # Suppress errors: they would replace the interruption, and the next drill would start.
             with contextlib.suppress(KubedrillError):
                 self.require_recoveries()
@@ -153,7 +153,7 @@ class FailoverCheck:
         lab = self._lab
         endpoint = self._endpoint
         lab.verify()
-        endpoint.read_holders(lab.spans)
+        endpoint.read_holders(lab.internal.spans)
         if endpoint.floats:
             self._require_one_holder()
         limited_failovers = []
@@ -182,7 +182,7 @@ class FailoverCheck:
                 self._await_probes_succeed(
                     max(_LONGEST_FAULT_SECONDS - least_seconds, *self._limits.values())
                 )
-        played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.span())
+        played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.internal.span())
         lab.hold(1)  # the last requests of the fault are still open
         self._played_faults.append(played)
 
@@ -259,7 +259,7 @@ class FailoverCheck:
     def _await_one_holder(self) -> bool:
         """Wait up to 10 s for exactly one active node. Return whether that happened."""
         with contextlib.suppress(TimedOut):
-            self._lab.expect_quietly(
+            self._lab.internal.expect_quietly(
                 self._endpoint.list_active, lambda nodes: (len(nodes) == 1, ""), within=10
             )
             return True
@@ -272,7 +272,9 @@ class FailoverCheck:
             return [probe for probe in PROBES if not self._lab.monitor.has_recovered(probe)]
 
         with contextlib.suppress(TimedOut), live_line.waiting_for("requests to stop failing"):
-            self._lab.expect_quietly(list_failing, lambda probes: (not probes, ""), within=seconds)
+            self._lab.internal.expect_quietly(
+                list_failing, lambda probes: (not probes, ""), within=seconds
+            )
             return True
         return False
 
@@ -287,7 +289,7 @@ class FailoverCheck:
         last_end = self._began_at
         if self._played_faults:
             _, last_end = self._played_faults[-1].span
-        for start, _ in self._lab.windows():
+        for start, _ in self._lab.internal.windows():
             if start > last_end:
                 excused_windows.append((start, math.inf))
 

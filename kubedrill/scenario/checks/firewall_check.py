@@ -16,28 +16,28 @@ if TYPE_CHECKING:
 
 
 def record(lab: Lab, purpose: Purpose) -> None:
-    """Set `lab.blocked_targets`, and name them in the result."""
+    """Set `lab.internal.blocked_targets`, and name them in the result."""
     try:
-        lab.blocked_targets = blocked.list_targets(lab.cluster.nodes, purpose, lab.now)
+        lab.internal.blocked_targets = blocked.list_targets(lab.cluster.nodes, purpose, lab.now)
     except KubedrillError as error:
-        lab.blocked_targets = []
+        lab.internal.blocked_targets = []
         lab.note(f"what the firewall has blocked could not be read: {error.what}")
-    for target in lab.blocked_targets:
-        lab.omissions.append(
+    for target in lab.internal.blocked_targets:
+        lab.internal.omissions.append(
             RunOmission("pod-traffic", str(target), f"the firewall blocked {target}")
         )
-    if lab.blocked_targets:
-        lab.note(blocked_targets.describe(lab.blocked_targets))
+    if lab.internal.blocked_targets:
+        lab.note(blocked_targets.describe(lab.internal.blocked_targets))
 
 
 def list_doubts(lab: Lab) -> list[RunDoubt]:
     """Return a doubt if a Service of the user's has missed a limit in a cluster that blocked it."""
     spec = lab.cluster.spec
     # A rehearsal in the user's cluster has recorded its own firewall, which sees each packet first.
-    if lab.blocked_targets is None and spec.has_firewall:
+    if lab.internal.blocked_targets is None and spec.has_firewall:
         record(lab, Purpose.CLUSTER)
     probes = frozenset(service.probe_name for service in lab.monitor.own_services)
     missed = [item for item in lab.requirements if item.state == "not met"]
-    if lab.blocked_targets and any(item.rule.get("lane") in probes for item in missed):
-        return [RunDoubt(blocked_targets.describe_briefly(lab.blocked_targets), probes)]
+    if lab.internal.blocked_targets and any(item.rule.get("lane") in probes for item in missed):
+        return [RunDoubt(blocked_targets.describe_briefly(lab.internal.blocked_targets), probes)]
     return []

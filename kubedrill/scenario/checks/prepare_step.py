@@ -50,7 +50,7 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
     step.run()
     has_ended_well = not step.has_broken_off
     step.await_background_jobs()
-    lab.tasks = []
+    lab.internal.tasks = []
     if has_ended_well and step.has_broken_off:
         cure = "let it wait for its jobs, and install a program that must keep running as a service"
         problem: Flaw | None = Flaw(step.problem, cure)
@@ -66,7 +66,9 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
     if problem:
         reason = f"the preparation {name} failed, so the runbook did not run: {problem.problem}"
         missed = flaws.leave_undecided("the preparation succeeds", Flaw(reason, problem.cure))
-        lab.add_requirement(replace(missed, found={**missed.found, flaws.SIDE: "preparation"}))
+        lab.internal.add_requirement(
+            replace(missed, found={**missed.found, flaws.SIDE: "preparation"})
+        )
         raise Inconclusive(reason)
     records.reset_jump_host(step.jump_host.node)
     for node in step.servers:
@@ -103,10 +105,10 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
     accepted = [
         RunOmission("connection", target, f"the firewall kept the preparation from {target}")
         for target in targets
-        if target in lab.accepted_omissions
+        if target in lab.internal.accepted_omissions
     ]
-    lab.omissions += accepted
-    others = [target for target in targets if target not in lab.accepted_omissions]
+    lab.internal.omissions += accepted
+    others = [target for target in targets if target not in lab.internal.accepted_omissions]
     if not others:
         return None
     return Flaw(
@@ -133,7 +135,9 @@ def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
 
     try:
         with live_line.waiting_for("the cluster to be healthy after the preparation"):
-            lab.expect_quietly(check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2)
+            lab.internal.expect_quietly(
+                check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2
+            )
     except TimedOut as error:
         state = "; ".join(error.evidence)
         problem = f"the cluster was not healthy {_HEALTH_TIMEOUT} s later; {state}"

@@ -129,7 +129,7 @@ class RunbookCheck:
         began = lab.now()
         try:
             with live_line.waiting_for("the cluster to be healthy"):
-                lab.expect_quietly(
+                lab.internal.expect_quietly(
                     self._check_health,
                     lambda result: (True, "") if self._lost_for_good else result,
                     within=_HEALTH_TIMEOUT,
@@ -179,7 +179,7 @@ class RunbookCheck:
             self._require_whole([flaw.problem for flaw in found])
             return
         requirement = replace(flaws.require_none(_IS_WHOLE, found, ""), proven=not waited)
-        self._lab.add_requirement(requirement, [waited] if waited else ())
+        self._lab.internal.add_requirement(requirement, [waited] if waited else ())
 
     def _judge_healthy_cluster(self) -> None:
         """Look for damage that a health check does not show, and wait for the last samples."""
@@ -201,7 +201,7 @@ class RunbookCheck:
         if len(etcd.etcd_nodes(lab.cluster.nodes)) >= _FEWEST_MEMBERS:
             history = lab.monitor.recorder.read()
             self._harm_windows += [(loss.start, loss.start) for loss in quorum.list_losses(history)]
-            lab.add_requirement(quorum.require_kept(history))
+            lab.internal.add_requirement(quorum.require_kept(history))
         # If the writes cannot be read back, the run is already inconclusive or has failed.
         with contextlib.suppress(KubedrillError):
             lab.require_writes()
@@ -231,7 +231,7 @@ class RunbookCheck:
             if probe not in lab.monitor.samples() or not is_limited:
                 continue
             at_most = limits.pop_user_limit(probe, DOWNTIME, seconds.get(probe, 0))
-            lab.services.require_limit(probe, at_most)
+            lab.internal.services.require_limit(probe, at_most)
             self._excuse_loss_by_kubeadm(probe)
             if lab.requirements[-1].state == "not met":
                 self._record_long_outages(probe, at_most)
@@ -289,8 +289,8 @@ class RunbookCheck:
         session = self._session
         if session.has_broken_off or self._disturbed_nodes.isdisjoint(self._pod_nodes):
             return
-        lab.services.must_be_hit = True
-        if POD_SERVICE_PROBE not in lab.services.list_disturbed_probes():
+        lab.internal.services.must_be_hit = True
+        if POD_SERVICE_PROBE not in lab.internal.services.list_disturbed_probes():
             nodes = ", ".join(sorted(self._disturbed_nodes))
             text = f"the drill's Service had no pod on {nodes}, which the runbook took out of use"
             lab.omit(text, f"spared:{lab.namespace}/hello")
@@ -402,7 +402,7 @@ class RunbookCheck:
             # A stop has its own next step.
             found = {} if self._session.has_broken_off else {flaws.NEXT_STEP: SUPPLY_THE_LACK}
             whole = rules.mark_undecided(replace(whole, proven=False, found=found), hindrance)
-        self._lab.add_requirement(whole, [waited] if waited else ())
+        self._lab.internal.add_requirement(whole, [waited] if waited else ())
 
     def _record_histories(self) -> None:
         self._session.record_histories()

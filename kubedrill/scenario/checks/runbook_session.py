@@ -294,7 +294,7 @@ class RunbookSession:
         self._missing_commands = self.jump_host.read("missing").splitlines()
         self._work = self.jump_host.list_work()
         self._has_package_tasks = bool(self.jump_host.read("package-tasks"))
-        self._lab.tasks = [
+        self._lab.internal.tasks = [
             task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK
         ]
         self._read_blocked()
@@ -349,7 +349,7 @@ class RunbookSession:
             contextlib.suppress(TimedOut),
             live_line.waiting_for(f"{self._subject}'s background jobs to end"),
         ):
-            self._lab.expect_quietly(
+            self._lab.internal.expect_quietly(
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
             )
         self.ended_at = self._lab.now()
@@ -394,7 +394,9 @@ class RunbookSession:
 
     def describe_block(self) -> str:
         """Say from what the firewall has kept the runbook; '' if the user has accepted all that."""
-        unaccepted = sorted({*self.list_blocked_targets()} - {*self._lab.accepted_omissions})
+        unaccepted = sorted(
+            {*self.list_blocked_targets()} - {*self._lab.internal.accepted_omissions}
+        )
         return f"the firewall kept it from {join_first_items(unaccepted)}" if unaccepted else ""
 
     def judge_stop(
@@ -409,7 +411,7 @@ class RunbookSession:
         if isinstance(cause, FailedStep):
             cause = diagnosis.diagnose(cause, self._build_context(), explain(cause))
         if cause:
-            self._lab.add_requirement(diagnosis.build_requirement(self.problem, cause))
+            self._lab.internal.add_requirement(diagnosis.build_requirement(self.problem, cause))
 
     def _build_context(self) -> StopContext:
         return StopContext(
@@ -417,7 +419,7 @@ class RunbookSession:
             self._files.contents,
             self.output,
             self.list_blocked_targets(),
-            list(self._lab.accepted_omissions),
+            list(self._lab.internal.accepted_omissions),
             has_inventory=bool(self._loaded and self._loaded.inventory.has_hosts_of_user),
         )
 
@@ -471,16 +473,18 @@ class RunbookSession:
         for node, history in self.histories.items():
             lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
             if history.reboots:
-                lab.services.watched.mark_nodes_hit([node])
+                lab.internal.services.watched.mark_nodes_hit([node])
             for name, (start, end) in history.list_outages():
                 has_ended = end < math.inf
-                lab.spans.append(FaultSpan(name, node, "", start, end if has_ended else None))
-        lab.spans.sort(key=lambda span: span.injected)
+                lab.internal.spans.append(
+                    FaultSpan(name, node, "", start, end if has_ended else None)
+                )
+        lab.internal.spans.sort(key=lambda span: span.injected)
         self._read_blocked()
-        lab.omissions += blocked.list_connections(self._blocked)
+        lab.internal.omissions += blocked.list_connections(self._blocked)
         self._note_node_traffic()
         self._note_changed_manifests()
-        lab.omissions += self._list_unread_records()
+        lab.internal.omissions += self._list_unread_records()
 
     def add_undecided(self, wanted: str, seen: str, next_step: str) -> None:
         """Add an undecided requirement, which keeps the run from passing.
@@ -489,7 +493,7 @@ class RunbookSession:
             wanted: the text of the requirement.
             seen: what was observed instead.
         """
-        self._lab.add_requirement(flaws.leave_undecided(wanted, Flaw(seen, next_step)))
+        self._lab.internal.add_requirement(flaws.leave_undecided(wanted, Flaw(seen, next_step)))
 
     def flag_unchecked_work(self, unchecked: Sequence[Work]) -> None:
         """Keep the run from passing if the runbook did work that nobody has checked."""
@@ -563,7 +567,7 @@ class RunbookSession:
         for line in manifests.describe_changes(self._manifests_before, after, expected):
             self._lab.note(printable(line))
             if self.offer:  # each new kubeadm writes dozens of fields differently
-                self._lab.background.append(printable(line))
+                self._lab.internal.background.append(printable(line))
 
     def _show_output_line(self, line: str) -> None:
         """Print a line of the runbook's output. It enters the report only if the user allows it."""

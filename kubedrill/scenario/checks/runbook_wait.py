@@ -38,7 +38,9 @@ def await_exit(
         return status
 
     with contextlib.suppress(TimedOut), live_line.waiting_for(what):
-        return lab.expect_quietly(follow, lambda status: status is not None, within=within, every=1)
+        return lab.internal.expect_quietly(
+            follow, lambda status: status is not None, within=within, every=1
+        )
     return None
 
 

@@ -28,9 +28,11 @@ class SettingsCheck:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        lab.claims.add(DrillClaim.UPGRADE)
+        lab.internal.claims.add(DrillClaim.UPGRADE)
         # Whether the source would lose its edits is known only after the upgrade.
-        lab.omissions = [omission for omission in lab.omissions if omission.kind != "edit"]
+        lab.internal.omissions = [
+            omission for omission in lab.internal.omissions if omission.kind != "edit"
+        ]
         self._states_before = self._read_nodes()
         # By a node's short name: its non-default settings before the upgrade.
         self._settings_before = {
@@ -71,10 +73,10 @@ class SettingsCheck:
         dropped = omissions.list_edits(self._find_dropped_in_source(states), spec)
         if excuse:
             dropped = [replace(omission, kind="untested") for omission in dropped]
-        self._lab.omissions += dropped
+        self._lab.internal.omissions += dropped
         if excuse and kept.state == "not met":
             kept = mark_undecided(replace(kept, proven=False), excuse)
-        self._lab.add_requirement(kept)
+        self._lab.internal.add_requirement(kept)
         is_twin = bool(spec.imported.like)
         if is_twin and (descriptions or dropped):
             # This note explains how to declare that an edit survives.

@@ -34,7 +34,7 @@ def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
     response_violation = rules.answered(figures_by_title)
     for violation in (sleep_violation, response_violation):
         if violation is not None:
-            lab.add_requirement(violation)
+            lab.internal.add_requirement(violation)
 
 
 def _report_clock_steps(lab: NarratedRun, jumps: Sequence[Jump]) -> None:

@@ -58,7 +58,7 @@ class UpgradeCheck:
         if skews and block:  # the blocked step may have been the upgrade of that server
             session.add_undecided(text, f"{skews[0].problem}, but {block}", SUPPLY_THE_LACK)
         else:
-            lab.add_requirement(flaws.require_none(text, skews, "none was"))
+            lab.internal.add_requirement(flaws.require_none(text, skews, "none was"))
         if is_healthy and not session.has_broken_off:
             self._require_new_version(nodes)
             self._require_settings(nodes)
@@ -99,7 +99,9 @@ class UpgradeCheck:
             is_explained = outdated and cause and cause.side is StopSide.PRODUCTION
             mistakes = [Flaw(cause.problem, cause.cure)] if cause and is_explained else []
             all_flaws = [*not_restarted, *mistakes, *outdated]
-            self._lab.add_requirement(flaws.require_none(text, all_flaws, "all their programs do"))
+            self._lab.internal.add_requirement(
+                flaws.require_none(text, all_flaws, "all their programs do")
+            )
 
     def _require_settings(self, nodes: list[UpgradedNode]) -> None:
         """Require that no setting was lost. For lost ones, note which task rewrote the file."""

@@ -49,16 +49,16 @@ class Watchers(NamedTuple):
 @contextlib.contextmanager
 def keep_log_enabled(lab: Lab) -> Iterator[None]:
     """Keep the audit log enabled during a block. Restart the API servers only if necessary."""
-    if lab.controllers.is_audited:
+    if lab.internal.controllers.is_audited:
         yield
         return
     logging = contextlib.nullcontext() if audit_log.is_built_in(lab) else _restart_with_log(lab)
     with logging:
-        lab.controllers.is_audited = True
+        lab.internal.controllers.is_audited = True
         try:
             yield
         finally:
-            lab.controllers.is_audited = False
+            lab.internal.controllers.is_audited = False
 
 
 @contextlib.contextmanager
@@ -67,7 +67,7 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
     nodes = names(lab.control_planes())
     change = audit_log.build_flag_change(nodes)
     # Both calls raise: if the user has not allowed this change, or if another fault conflicts.
-    lab.rollbacks.require_consent(change)
+    lab.internal.rollbacks.require_consent(change)
     require_no_clash(lab.cluster, change)
     before = _find_steady_watchers(lab)
     lab.say("restarting the API server with an audit log, which tells who watches what")
@@ -138,13 +138,13 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
         return [*sorted(lost_pods), *sorted(lost_resources)]
 
     with contextlib.suppress(TimedOut):
-        lab.expect_quietly(
+        lab.internal.expect_quietly(
             list_missing, lambda missing: (not missing, ""), within=DEFAULT_LIMIT_SECONDS, every=2
         )
-    lab.controllers.lost_pods = lost_pods
+    lab.internal.controllers.lost_pods = lost_pods
     # Missing watches count against the user's pods only if one of these had a connection.
     if before.pods:
-        lab.controllers.lost_resources = lost_resources
+        lab.internal.controllers.lost_resources = lost_resources
     elif lost_resources:
         lab.note(
             "no pod of yours had a connection to the API, but since its restart for the audit log "

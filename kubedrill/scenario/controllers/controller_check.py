@@ -75,7 +75,7 @@ class ControllerCheck:
         only_on = [node.name for node in lab.workers()] if planes_take_pods else []
         hello_pods = workload.run_hello(lab, _HELLO_REPLICAS, only_on=only_on)
         self.built_in = BuiltInReactions(lab, hello_pods)
-        self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
+        self._reactions = [*lab.internal.controllers.reactions, *self.built_in.list_all()]
         self._healthy_times = self._try_reactions()
         lab.baseline(_BASELINE_SECONDS)
         resources = lab.kubectl("api-resources", "--no-headers", check=False).stdout
@@ -106,12 +106,12 @@ class ControllerCheck:
         """Return the seconds that each reaction takes on the healthy cluster."""
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in self._reactions]
-        user_timers = timers[: len(lab.controllers.reactions)]
+        user_timers = timers[: len(lab.internal.controllers.reactions)]
         for timer in user_timers:
             _require_no_effect_yet(timer)
         with live_line.waiting_for("each reaction on the healthy cluster"):
             within = max((timer.give_up_seconds for timer in timers), default=0) + _EXTRA_TIMEOUT
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 lambda: _poll_timers(timers),
                 _is_nothing_awaited,
                 within=within,
@@ -133,8 +133,8 @@ class ControllerCheck:
         """
         lab = self._lab
         longest_extra_limit = max((reaction.within or 0 for reaction in more), default=0)
-        within = max(lab.controllers.within, longest_extra_limit)
-        limit = lab.cluster.limit(lab.controllers.choose_limit(within))
+        within = max(lab.internal.controllers.within, longest_extra_limit)
+        limit = lab.cluster.limit(lab.internal.controllers.choose_limit(within))
         reactions = list(more)
         reactions += [replace(reaction, within=within) for reaction in self._reactions]
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
@@ -179,11 +179,12 @@ class ControllerCheck:
         # A controller that was late in an earlier reference run (the baseline) is allowed more
         # time.
         allowances = [
-            lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline
+            lab.internal.controllers.find_allowance(name, limit)
+            for name in lab.internal.controllers.baseline
         ]
         timeout = max([within, *allowances]) + _EXTRA_TIMEOUT
         with live_line.waiting_for("controllers to watch and react again"):
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 list_awaited, _is_nothing_awaited, within=timeout, every=_POLL_INTERVAL
             )
 
@@ -194,14 +195,18 @@ class ControllerCheck:
         # Take the earliest start of the fault: an API server that shuts down ends watches before
         # `since`.
         fault_starts = [
-            span.injected for span in lab.spans if span.injected >= self._pods_before.moment
+            span.injected
+            for span in lab.internal.spans
+            if span.injected >= self._pods_before.moment
         ]
         before = replace(self._pods_before, moment=min([fault.since, *fault_starts]))
         comparison = WatchComparison(self.read_log(), before, self._read_workloads(), fault, now)
         rows = comparison.list_rows(limit)
         for index, row in enumerate(rows):
             if isinstance(row, ControllerRow):
-                rows[index] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
+                rows[index] = replace(
+                    row, known=lab.internal.controllers.find_allowance(row.name, limit)
+                )
         return rows
 
     def add_reactions(self, reactions: Sequence[Reaction]) -> None:
@@ -210,7 +215,7 @@ class ControllerCheck:
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         within = max(timer.give_up_seconds for timer in timers) + _EXTRA_TIMEOUT
         with live_line.waiting_for("further reactions"):
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 lambda: _poll_timers(timers),
                 _is_nothing_awaited,
                 within=within,
@@ -248,7 +253,7 @@ class ControllerCheck:
         frozen = [name for pod, name in self.workloads.items() if pod in self._frozen_pods]
         lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
 
-        demands = lab.controllers
+        demands = lab.internal.controllers
         # Only `invoke rehearse` sets `has_requests`. Otherwise, the user's services count.
         if demands.has_requests is None:
             demands = replace(demands, has_requests=bool(lab.monitor.own_services))
@@ -292,9 +297,13 @@ class ControllerCheck:
         )
         may_be_late = has_recovery_time or isinstance(observation, RestartCount)
         if requirement.state == "not met":
-            excuse = lab.excuse([self._recovery_window]) if may_be_late else lab.too_slow()
+            excuse = (
+                lab.internal.excuse([self._recovery_window])
+                if may_be_late
+                else lab.internal.too_slow()
+            )
             requirement = rules.with_excuse(requirement, excuse)
-        lab.add_requirement(requirement)
+        lab.internal.add_requirement(requirement)
 
 
 def _require_no_effect_yet(timer: ReactionTimer) -> None:

@@ -61,7 +61,7 @@ def spread(lab: Lab) -> None:
         "--wait=false",
         "--ignore-not-found",
     )
-    lab.is_dns_moving = True
+    lab.internal.is_dns_moving = True
 
 
 def note_place(lab: Lab) -> None:

@@ -12,30 +12,24 @@ from kubedrill.faults.injection import inject
 from kubedrill.faults.model import Fault
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.judge.findings.omissions import DrillClaim
-from kubedrill.providers.base import ClusterNodes
 from kubedrill.results.run import (
     FaultSpan,
 )
+from kubedrill.scenario.lab_parts.internals import LabInternals
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.recording.periods import Crash, FaultPeriod
-from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import fault_effects
 from kubedrill.scenario.sampling.monitor import Monitor
-from kubedrill.scenario.user_services.lab_services import Services
 from kubedrill.system import live_line
 
 
 class _BreakingLab(Protocol):
     """The members of `Lab` that this module uses."""
 
-    claims: set[DrillClaim]
     cluster: Cluster
-    cluster_nodes: ClusterNodes
+    internal: LabInternals
     monitor: Monitor
     now: Callable[[], float]
-    rollbacks: Rollbacks
-    services: Services
-    spans: list[FaultSpan]
 
     def from_now(self) -> float: ...
 
@@ -57,7 +51,7 @@ def in_place(
     """Inject faults in order, and undo them after the block, as `Lab.fault` describes."""
     narrator.enter("fault")
     claims = fault_effects.list_claims(faults, lab.cluster)
-    lab.claims.update(claims)
+    lab.internal.claims.update(claims)
     period = FaultPeriod(lab.now)
     injections: list[_Injection] = []
     stopped_nodes = fault_effects.list_stopped_nodes(faults, lab.cluster)
@@ -66,7 +60,9 @@ def in_place(
         # `undos` unwinds first and undoes the faults. Contexts entered on `during_undo` last
         # until then.
         with contextlib.ExitStack() as during_undo, contextlib.ExitStack() as undos:
-            lab.services.warn_if_all_pods_hit(fault_effects.list_emptied_nodes(faults, lab.cluster))
+            lab.internal.services.warn_if_all_pods_hit(
+                fault_effects.list_emptied_nodes(faults, lab.cluster)
+            )
             with polling_often():
                 for fault in faults:
                     injections.append(_inject(lab, fault, undos, journal, narrator))
@@ -75,7 +71,9 @@ def in_place(
                 period.start = injections[0].start
             try:
                 yield period
-                lab.services.require_emptied(fault_effects.list_drained_nodes(faults, lab.cluster))
+                lab.internal.services.require_emptied(
+                    fault_effects.list_drained_nodes(faults, lab.cluster)
+                )
             finally:
                 if not fault_effects.are_planned(faults):
                     crash = Crash(
@@ -85,7 +83,7 @@ def in_place(
                         hits_control_plane=DrillClaim.CONTROL_PLANE in claims,
                         is_aimed_at_service=fault_effects.aim_at_service(faults),
                     )
-                    lab.services.crashes.append(crash)
+                    lab.internal.services.crashes.append(crash)
                 during_undo.enter_context(polling_often())
                 narrator.enter("heal")
                 during_undo.enter_context(live_line.waiting_for("the fault to be undone"))
@@ -107,10 +105,10 @@ def _inject(
 ) -> _Injection:
     """Inject a fault, and add its undo to `undos`."""
     fault_effects.require_effect(fault, lab.cluster)
-    lab.rollbacks.prepare(fault)
+    lab.internal.rollbacks.prepare(fault)
     start = lab.now()
     with live_line.waiting_for(f"the fault to take effect: {fault.name} {fault.subject}"):
-        injection = inject(fault, lab.cluster_nodes, journal, note=lab.note)
+        injection = inject(fault, lab.internal.cluster_nodes, journal, note=lab.note)
         entry = undos.enter_context(injection)
     means = f" (by {entry.means})" if entry.means else ""
     narrator.step(f"{entry.fault}{means}", "fault")
@@ -124,7 +122,7 @@ def _record(
     journal: Journal,
     ended_at: float,
 ) -> list[str]:
-    """Add to `lab.spans` when each fault was in place, and return the names of those undone.
+    """Record when each fault was in place, and return the names of those undone.
 
     A fault that is still in the journal has not been undone, and so has no end.
     """
@@ -132,8 +130,8 @@ def _record(
     for fault, entry, start in injections:
         is_undone = not journal.has(entry)
         healed_at = ended_at if is_undone else None
-        fault_effects.record_hits(fault, lab.cluster, lab.services.watched)
-        lab.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
+        fault_effects.record_hits(fault, lab.cluster, lab.internal.services.watched)
+        lab.internal.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
         if is_undone:
             undone_names.append(fault.name)
     return undone_names

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Sequence
-from typing import Protocol, TypeVar
+from collections.abc import Sequence
+from typing import Protocol
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import TimedOut
 from kubedrill.judge import failures, outages
-from kubedrill.results.run import ProbeFigures, Requirement, Window
+from kubedrill.results.run import ProbeFigures, Requirement
+from kubedrill.scenario.lab_parts.internals import LabInternals
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system import live_line
 
-T = TypeVar("T")
 _TIMEOUT = 90
 # If its last sample is older than this, a probe has stopped sending, and shows nothing.
 _STALE_SECONDS = 5
@@ -23,22 +23,17 @@ class _ProbingLab(Protocol):
     """The members of `Lab` that this module uses."""
 
     cluster: Cluster
+    internal: LabInternals
     monitor: Monitor
 
-    def expect_quietly(
-        self, read: Callable[[], T], check: Callable[[T], object], *, within: float, every: float
-    ) -> T: ...
-
     def figures(self, probe: str) -> ProbeFigures: ...
-
-    def add_requirement(self, requirement: Requirement, moments: Sequence[Window]) -> None: ...
 
 
 def await_probes(lab: _ProbingLab, down_probes: Sequence[str]) -> Sequence[str]:
     """Return those of the probes that are down even after a wait."""
     titles = ", ".join(lab.monitor.find_probe(name).title for name in down_probes)
     with contextlib.suppress(TimedOut), live_line.waiting_for(f"responses to: {titles}"):
-        lab.expect_quietly(
+        lab.internal.expect_quietly(
             lab.monitor.list_down_probes, lambda names: not names, within=_TIMEOUT, every=2
         )
     return lab.monitor.await_proven_recoveries()
@@ -58,4 +53,4 @@ def require_probes(lab: _ProbingLab, down_probes: Sequence[str], waited_from: fl
         measured = f"it was still down {end - waited_from:.0f} s later ({last.detail})"
         requirement = Requirement(f"{probe.title}: works again after the drill", measured, False)
         may_be_slowness = failures.is_timeout(probe, last)
-        lab.add_requirement(requirement, [(waited_from, end)] if may_be_slowness else ())
+        lab.internal.add_requirement(requirement, [(waited_from, end)] if may_be_slowness else ())

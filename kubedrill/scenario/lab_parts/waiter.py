@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Protocol, TypeVar
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
-from kubedrill.judge.load import Excuse
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import client
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import timeouts
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab_parts import awaited_pods
+from kubedrill.scenario.observer import InternalsView
 from kubedrill.scenario.output.narrator import Narrator, WaitProgress
 from kubedrill.system import live_line, wait_words
 from kubedrill.system.wait import until
@@ -35,7 +35,8 @@ class _WaitingLab(Protocol):
     patience: float
     shared: bool
 
-    def excuse(self, moments: Sequence[tuple[float, float]]) -> Excuse | None: ...
+    @property
+    def internal(self) -> InternalsView: ...
 
 
 class Waiter:
@@ -152,7 +153,9 @@ class Waiter:
         reason = "; ".join([error.what, *error.evidence, *error.todo])
         # An overloaded host explains only slowness, and not an error that kept recurring.
         may_be_slowness = timeouts.ran_out_of_time(error) or self._lab.cluster.slowdown > 1
-        excuse = self._lab.excuse([(began_at, self._lab.now())]) if may_be_slowness else None
+        excuse = (
+            self._lab.internal.excuse([(began_at, self._lab.now())]) if may_be_slowness else None
+        )
         own_pods_lack_room = bool(self.awaited_workloads) and awaited_pods.lacks_room(reason)
         if not is_before_faults and not excuse and not own_pods_lack_room:
             return Unmet(reason)

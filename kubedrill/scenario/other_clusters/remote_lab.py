@@ -68,9 +68,9 @@ class RemoteLab(Lab):
         spared_nodes = None
         if allows_node_faults:
             spared_nodes = explain_refusals(list_nodes(cluster.login.kubectl))
-        self.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
+        self.internal.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
-        self._journal = SelfHealing(self._journal, self.cluster_nodes)
+        self._journal = SelfHealing(self._journal, self.internal.cluster_nodes)
         # Use a longer timeout than for a local cluster: the API may be far away.
         self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10)
 
@@ -88,7 +88,7 @@ class RemoteLab(Lab):
         workers = [node.name for node in super().workers()]
         return [
             node
-            for node in self.cluster_nodes.nodes
+            for node in self.internal.cluster_nodes.nodes
             if isinstance(node, RemoteNode) and node.name in workers
         ]
 
@@ -109,6 +109,12 @@ class RemoteLab(Lab):
             preferred_nodes = breakable_nodes[:_MAX_PREFERRED_NODES]
         manifest = to_yaml([adapt_object(item, self._foreign, preferred_nodes) for item in items])
         self.kubectl_retrying("apply", "-f", "-", stdin=manifest)
+
+    def load_image(self, image: str) -> None:
+        raise KubedrillError(
+            f"{image} cannot be loaded into the nodes of a shared cluster",
+            todo=["push it to a registry from which they pull"],
+        )
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads.
@@ -165,7 +171,9 @@ class RemoteLab(Lab):
     def _note_surviving_pods(self, faults: list[Fault]) -> None:
         """Tell the user that their pods survive: here, "killing" a node only stops its kubelet."""
         for fault in faults:
-            if isinstance(fault, SilenceNode) and self.services.watched.had_pod_on(fault.subject):
+            if isinstance(fault, SilenceNode) and self.internal.services.watched.had_pod_on(
+                fault.subject
+            ):
                 text = (
                     f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
                 )
@@ -200,7 +208,7 @@ class RemoteLab(Lab):
         with self.quietly():
             self.expect("a probe pod runs", list_probe_pods, has_started, within=300)
 
-    def context(self) -> str:
+    def _name_context(self) -> str:
         return self._foreign.login.context
 
     def has_probe(self, name: str) -> bool:

@@ -40,8 +40,8 @@ def call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
 
 
 def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
-    lab.services.target = watching.target
-    lab.accepted_omissions = watching.accepted
+    lab.internal.services.target = watching.target
+    lab.internal.accepted_omissions = watching.accepted
     lab.probe_limits.user_limits = [
         UserLimit(limit.probe_name, limit.kind or DOWNTIME, limit.seconds)
         for limit in watching.parse_limits()
@@ -50,7 +50,7 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     try:
         _claim_control_plane(drill, lab)
         for service in watching.services:
-            lab.add_service(service)
+            lab.internal.services.add(service)
         _reject_false_result(drill.body(lab))
     except InterruptedWithResults:
         return Ending(is_interrupted=True)
@@ -75,7 +75,9 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         ending = _end_inconclusively(lab, Inconclusive(f"the heal failed: {error}"))
         return replace(ending, late=error.late)
     except KubedrillError as error:
-        excuse = lab.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
+        excuse = (
+            lab.internal.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
+        )
         return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 
@@ -83,9 +85,9 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
 def _claim_control_plane(drill: Scenario, lab: Lab) -> None:
     """Record that a drill restarts or stops API servers. End it if production cannot bear that."""
     if drill.endpoint or not drill.reuse:
-        lab.claims.add(DrillClaim.CONTROL_PLANE)
-    for omission in lab.omissions:
-        is_open = omission.name not in lab.accepted_omissions
+        lab.internal.claims.add(DrillClaim.CONTROL_PLANE)
+    for omission in lab.internal.omissions:
+        is_open = omission.name not in lab.internal.accepted_omissions
         if drill.endpoint and omission.kind == "load-balancer" and is_open:
             raise Inconclusive(omission.text)
 
@@ -107,7 +109,7 @@ def _check_faults_began(
 def _end_with_failure(lab: Lab, error: Unmet | DrainFailed) -> Ending:
     """Record the error as a missed requirement, unless it is a drain that a busy host delayed."""
     if isinstance(error, DrainFailed) and not error.is_hopeless:
-        excuse = lab.excuse([_recent_window(lab)])
+        excuse = lab.internal.excuse([_recent_window(lab)])
         if excuse:
             return _end_inconclusively(lab, Inconclusive(error.what, excuse))
     # The event log has told the error already.
@@ -127,7 +129,7 @@ def _end_inconclusively(lab: Lab, error: Inconclusive) -> Ending:
 
     If sampling had already ended, all results stay valid. Otherwise those from samples do not.
     """
-    return replace(Ending.of(error), spoils="nothing" if lab.has_verified else "samples")
+    return replace(Ending.of(error), spoils="nothing" if lab.internal.has_verified else "samples")
 
 
 def _recent_window(lab: Lab) -> tuple[float, float]:

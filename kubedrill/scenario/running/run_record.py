@@ -86,33 +86,33 @@ def build(
         machine=docker_cores.describe_machine(cluster),
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
-        faults=tuple(lab.spans),
+        faults=tuple(lab.internal.spans),
         events=events or (),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(requirements),
         ended=ending.error,
-        targets=lab.targets,
-        facts=lab.facts,
+        targets=lab.internal.targets,
+        facts=lab.internal.facts,
         cause=judgement.cause,
         overload=judgement.overload,
         lanes_in_reason=judgement.probes,
-        remarks=tuple(lab.notes),
+        remarks=tuple(lab.internal.notes),
         by_requirements=judgement.by_requirements,
-        background=tuple(lab.background),
+        background=tuple(lab.internal.background),
         software=RunSoftware(
             parts=cluster.parts, version=version.describe(), plugin=caretaker.plugin
         ),
         recorded=DrillRecord(
             summary=lab.summary,
-            readings=tuple(lab.readings),
-            tasks=tuple(lab.tasks),
-            expectations=tuple(lab.expectations) if is_users else (),
+            readings=tuple(lab.internal.readings),
+            tasks=tuple(lab.internal.tasks),
+            expectations=tuple(lab.internal.expectations) if is_users else (),
             is_users=is_users,
-            placement=lab.services.watched.placement,
+            placement=lab.internal.services.watched.placement,
             omissions=tuple(
-                replace(item, exemption=omissions.explain_exemption(item, lab.claims))
-                for item in dict.fromkeys(lab.omissions)
+                replace(item, exemption=omissions.explain_exemption(item, lab.internal.claims))
+                for item in dict.fromkeys(lab.internal.omissions)
             ),
         ),
         endpoint=EndpointRecord(
@@ -140,7 +140,7 @@ def save(
         caretaker.keep_logs(directory / "logs")
         probe_traces.remove(directory / "logs")
     run_files.save(final_run, directory)
-    rejudge.save_load(lab.host_load(), directory)
+    rejudge.save_load(lab.internal.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
     pages.write(final_run, monitor.samples(), directory)
     pages.index(directory.parent)
@@ -163,8 +163,8 @@ def drop_advice_on_cluster(
     """Take such advice out of the lab's results. Return the ending and the doubts without it."""
     drop = removed_cluster.drop_advice
     lab.requirements = list(map(removed_cluster.drop_from_requirement, lab.requirements))
-    lab.notes = list(map(drop, lab.notes))
-    lab.background = list(map(drop, lab.background))
+    lab.internal.notes = list(map(drop, lab.internal.notes))
+    lab.internal.background = list(map(drop, lab.internal.background))
     bare_doubts = [replace(doubt, reason=drop(doubt.reason)) for doubt in doubts]
     return replace(ending, error=drop(ending.error)), bare_doubts
 
@@ -174,7 +174,9 @@ def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...] | None:
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.waiting_for("the cluster's events"):
-            cluster_events = lab.read(lab.api.events, within=0 if lab.is_judged_broken else 6)
+            cluster_events = lab.read(
+                lab.api.events, within=0 if lab.internal.is_judged_broken else 6
+            )
     except TimedOut:
         return None
     events = []

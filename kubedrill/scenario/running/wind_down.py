@@ -40,17 +40,19 @@ def finish(
     stopped_at = lab.now()
     with live_line.waiting_for("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
-        health_problems = [] if lab.is_judged_broken else caretaker.unhealthy(lab)
-    for loss in lab.rollbacks.describe_losses():
+        health_problems = [] if lab.internal.is_judged_broken else caretaker.unhealthy(lab)
+    for loss in lab.internal.rollbacks.describe_losses():
         lab.note(loss)
     # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
-    has_had_its_try = lab.is_judged_broken and lab.has_verified
+    has_had_its_try = lab.internal.is_judged_broken and lab.internal.has_verified
     if not has_had_its_try:
-        monitor.complete(tries_once=lab.is_judged_broken)
+        monitor.complete(tries_once=lab.internal.is_judged_broken)
 
     # Missing samples are no further doubt if the drill ended inconclusively before sampling began.
     has_sampled = bool(monitor.names())
-    expects_samples = (has_sampled or not ending.untrustworthy) and not lab.is_judged_broken
+    expects_samples = (
+        has_sampled or not ending.untrustworthy
+    ) and not lab.internal.is_judged_broken
     doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
     doubts += map(RunDoubt, lab.doubts)
     # These came after all measurements, so they cannot explain a failure.
@@ -79,7 +81,7 @@ def abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
         console.say("interrupted: undoing faults, and removing the drill's objects")
     lab.monitor.stop()
     _undo_leftovers(lab, console)
-    for loss in lab.rollbacks.describe_losses():
+    for loss in lab.internal.rollbacks.describe_losses():
         console.say(loss)
     caretaker.clear(lab)
 
@@ -94,7 +96,7 @@ def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
     try:
         if not journal.is_empty():
             undo_cluster = whole_cluster.cluster_undo(name, console)
-            for line in heal(lab.cluster_nodes, journal, console.say, undo_cluster):
+            for line in heal(lab.internal.cluster_nodes, journal, console.say, undo_cluster):
                 console.say(line)
     except KubedrillError as error:
         return [f"not all faults could be undone: {error.what}"]
@@ -103,7 +105,7 @@ def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
 
 def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     """Return why the samples of a run cannot be trusted."""
-    if lab.is_judged_broken:
+    if lab.internal.is_judged_broken:
         return []
     with live_line.waiting_for("the API, to look at the probe's pod"):
         pod_problems = probe_pod.list_doubts(lab)
@@ -119,10 +121,10 @@ def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
 def _excuse_late_undo(ending: Ending, lab: Lab, stopped_at: float) -> Ending:
     """Excuse an undo that timed out and worked at its retry, if the host was overloaded."""
     delays = []
-    if lab.spans:
-        fault_start, _ = lab.span()
+    if lab.internal.spans:
+        fault_start, _ = lab.internal.span()
         delays.append((fault_start, stopped_at))
-    excuse = lab.excuse(delays)
+    excuse = lab.internal.excuse(delays)
     if not excuse:
         return ending
     late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
@@ -133,7 +135,7 @@ def _excuse_late_recovery(
     ending: Ending, lab: Lab, stopped_at: float, doubts: Sequence[RunDoubt]
 ) -> Ending:
     """Excuse a cluster that is still unhealthy, if the host was overloaded: it may only be slow."""
-    excuse = lab.excuse([(stopped_at, lab.now())])
+    excuse = lab.internal.excuse([(stopped_at, lab.now())])
     if not excuse:
         return ending
     late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
@@ -141,11 +143,11 @@ def _excuse_late_recovery(
 
 
 def _judge_omissions(lab: Lab, *, has_finished: bool) -> None:
-    for requirement in omissions.list_requirements(lab.omissions, lab.claims):
-        lab.add_requirement(requirement)
+    for requirement in omissions.list_requirements(lab.internal.omissions, lab.internal.claims):
+        lab.internal.add_requirement(requirement)
     if has_finished:
         # `--setting` implies the names of the twin's shape, whether they are needed or not.
-        names = [name for name in lab.accepted_omissions if name not in shape.NAMES]
+        names = [name for name in lab.internal.accepted_omissions if name not in shape.NAMES]
         for note in omissions.describe_unused(names, lab.requirements):
             lab.note(note)
 
@@ -157,22 +159,22 @@ def _check_user_flags(
 
     Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
     """
-    lab.services.add_final_notes()
+    lab.internal.services.add_final_notes()
     doubts = []
-    if watching.target and has_finished and not lab.services.watched.was_asked_for_target:
+    if watching.target and has_finished and not lab.internal.services.watched.was_asked_for_target:
         doubts.append(
             f"--target {watching.target} was not used: this drill does not choose a worker"
         )
     for probe, kind, at_most in lab.probe_limits.user_limits:
         if probe in lab.monitor.samples():
-            lab.services.require_limit(probe, at_most, kind)
+            lab.internal.services.require_limit(probe, at_most, kind)
         elif expects_samples:
             doubts.append(f"--within {probe} was not checked: this drill has no probe pod")
     checked = [
         limit for limit in lab.probe_limits.user_limits if limit.probe in lab.monitor.samples()
     ]
-    if lab.probe_limits.short_grace and not lab.services.has_table:
+    if lab.probe_limits.short_grace and not lab.internal.services.has_table:
         production_timers.check(lab, checked, lab.probe_limits.short_grace)
-    if lab.has_verified and lab.has_default_limits:
+    if lab.internal.has_verified and lab.internal.has_default_limits:
         default_limits.require(lab)
     return doubts

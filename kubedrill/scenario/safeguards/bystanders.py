@@ -70,7 +70,7 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
 
 def _is_expendable(lab: Lab, node: str) -> bool:
     """Return whether a node's data may be lost: `invoke rehearse` itself installed its pods."""
-    return lab.services.is_rehearsal and lab.cluster.node(node).role == "worker"
+    return lab.internal.services.is_rehearsal and lab.cluster.node(node).role == "worker"
 
 
 def _assume_no_loss(fault: str, refusal: user_data.Refusal | None) -> None:

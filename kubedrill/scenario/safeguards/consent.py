@@ -23,7 +23,7 @@ def with_consent_check(drill: Scenario) -> Scenario:
 
     def body(lab: Lab) -> object:
         # `lab` calls this hook before each fault.
-        lab.rollbacks.require_consent = partial(_refuse_if_destructive, lab)
+        lab.internal.rollbacks.require_consent = partial(_refuse_if_destructive, lab)
         return drill.body(lab)
 
     return replace(drill, body=body)

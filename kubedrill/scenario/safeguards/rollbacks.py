@@ -20,6 +20,7 @@ from kubedrill.kube.components import storage
 from kubedrill.kube.inventory import CLAIM_KIND, Change, ClusterObjects, Identity
 from kubedrill.kube.volumes import is_below
 from kubedrill.providers.base import Node
+from kubedrill.scenario.observer import InternalsView
 from kubedrill.system import live_line
 
 T = TypeVar("T")
@@ -42,7 +43,9 @@ class _RestoringLab(Protocol):
 
     api: Kube
     shared: bool
-    facts: dict[str, str]
+
+    @property
+    def internal(self) -> InternalsView: ...
 
     def control_planes(self) -> list[Node]: ...
 
@@ -139,7 +142,7 @@ class Rollbacks:
             if not names:
                 continue
             title = f"{change} after the {source}, and now {outcome}"
-            earlier = self._lab.facts.get(title)
+            earlier = self._lab.internal.facts.get(title)
             self._lab.fact(title, ", ".join([earlier, *names] if earlier else names))
             if len(names) > _NAMED_AT_MOST:
                 names[_NAMED_AT_MOST:] = [f"and {len(names) - _NAMED_AT_MOST} more in the report"]

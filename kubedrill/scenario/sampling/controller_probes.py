@@ -59,7 +59,7 @@ class ControllerProbes:
         if not self._are_probes_running:
             return
         required_probes = [READ_PROBE, PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE]
-        had_earlier_fault = bool(lab.spans)
+        had_earlier_fault = bool(lab.internal.spans)
         if had_earlier_fault:
             # The watches without pings may be deaf permanently.
             required_probes = [PINGING_WATCH_PROBE]
@@ -133,12 +133,12 @@ class ControllerProbes:
         # If the host was overloaded after a fault, that is an excuse: a slow API delays heartbeats.
         if unsteady_workers:
             requirement = requirements.with_excuse(requirement, self._find_overload_after_fault())
-        self._lab.add_requirement(requirement)
+        self._lab.internal.add_requirement(requirement)
 
     def _find_overload_after_fault(self) -> Excuse | None:
         """Return the first overload of the host between the start of any fault and now."""
         lab = self._lab
-        excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
+        excuses = [lab.internal.excuse([(start, lab.now())]) for start, _ in lab.internal.windows()]
         return next(filter(None, excuses), None)
 
     def explain(self, cause: str) -> None:
@@ -150,7 +150,7 @@ class ControllerProbes:
             return
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
-        self._lab.background.append(explanation)
+        self._lab.internal.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN_WATCH_PROBE)
         outages = watch_without_pings.windows
         if not outages:

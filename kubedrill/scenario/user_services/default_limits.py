@@ -41,17 +41,17 @@ def require(lab: Lab) -> None:
             service.inside and own_service.read_namespace_and_name(service)[0] == lab.namespace
         )
         if probe in lab.monitor.samples() and probe not in limited_probes and not is_drills_own:
-            lab.services.excuse_if_never_reached(probe)
+            lab.internal.services.excuse_if_never_reached(probe)
             _require_limits(lab, probe)
 
 
 def _require_limits(lab: Lab, probe: str) -> None:
-    crashes = lab.services.crashes
+    crashes = lab.internal.services.crashes
     if not crashes:
         lab.probe_limits.require(probe, RequestLimit(DOWNTIME, 0))
         return
     crash_windows = [_find_window(lab, crash) for crash in crashes]
-    first_fault = min(start for start, _ in lab.windows())
+    first_fault = min(start for start, _ in lab.internal.windows())
     end_of_sampling = lab.figures(probe).until or lab.now()
     for window in windows.subtract([(first_fault, end_of_sampling)], crash_windows):
         lab.probe_limits.require(probe, RequestLimit(DOWNTIME, 0, window))
@@ -61,7 +61,7 @@ def _require_limits(lab: Lab, probe: str) -> None:
 
 
 def _find_window(lab: Lab, crash: Crash) -> Window:
-    later_faults = [start for start, _ in lab.windows() if start > crash.undo]
+    later_faults = [start for start, _ in lab.internal.windows() if start > crash.undo]
     return crash.start, min(later_faults, default=lab.now())
 
 

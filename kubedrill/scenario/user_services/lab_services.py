@@ -19,7 +19,7 @@ from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import UserService
-from kubedrill.results.run import ProbeFigures, Requirement, Sample, Window
+from kubedrill.results.run import ProbeFigures, Requirement, Sample
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.probe_limits import HELLO_PROBES, ProbeLimits
 from kubedrill.scenario.recording.periods import Crash
@@ -51,8 +51,6 @@ class _MeasuringLab(Observer, Protocol):
     probe_limits: ProbeLimits
     shared: bool
 
-    def context(self) -> str: ...
-
     def figures(self, probe: str) -> ProbeFigures: ...
 
     def note(self, text: str) -> None: ...
@@ -60,8 +58,6 @@ class _MeasuringLab(Observer, Protocol):
     def omit(self, text: str, name: str) -> None: ...
 
     def say(self, text: str) -> None: ...
-
-    def add_requirement(self, requirement: Requirement, moments: Sequence[Window] = ()) -> None: ...
 
 
 class Services:
@@ -79,8 +75,9 @@ class Services:
             on the workers. Their data may then be deleted.
     """
 
-    def __init__(self, lab: _MeasuringLab) -> None:
+    def __init__(self, lab: _MeasuringLab, name_context: Callable[[], str]) -> None:
         self._lab = lab
+        self._name_context = name_context
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = WatchedServices()
         self.crashes: list[Crash] = []
@@ -158,7 +155,7 @@ class Services:
         began_at = lab.now()
         try:
             with live_line.waiting_for("your Services to have all their pods again"):
-                lab.expect_quietly(
+                lab.internal.expect_quietly(
                     lambda: self.watched.check_pods_returned(lab.api),
                     lambda result: result,
                     within=_PODS_TIMEOUT,
@@ -171,14 +168,14 @@ class Services:
                 lab.note(problem)
             else:
                 missed = Requirement("your Services get all their pods back", problem, False)
-                lab.add_requirement(missed, [(began_at, lab.now())])
+                lab.internal.add_requirement(missed, [(began_at, lab.now())])
             return
         # If requests go on failing, the figures say so.
         with (
             contextlib.suppress(TimedOut),
             live_line.waiting_for("requests to your Services to succeed again"),
         ):
-            lab.expect_quietly(
+            lab.internal.expect_quietly(
                 lab.monitor.list_failing_own_probes,
                 lambda failing: (not failing, ""),
                 within=_REQUESTS_TIMEOUT,
@@ -198,7 +195,7 @@ class Services:
                 "so switching that node off would end it"
             )
             text = f"the drain leaves no pod of {service} on its node"
-            self._lab.add_requirement(Requirement(text, problem, False, proven=True))
+            self._lab.internal.add_requirement(Requirement(text, problem, False, proven=True))
 
     def add_final_notes(self) -> None:
         """Add the final notes: spared Services, and why a probe never got a good response.
@@ -222,7 +219,7 @@ class Services:
             diagnosis = self._diagnose(probe, samples[-1])  # this adds the note
             if diagnosis.is_down:
                 text = f"{monitor.find_probe(probe).title}: a pod is ready"
-                self._lab.add_requirement(Requirement(text, measured="never", ok=False))
+                self._lab.internal.add_requirement(Requirement(text, measured="never", ok=False))
 
     def _note_failed_lookups(self) -> None:
         """Note that DNS may be the cause, if it has failed as well as a watched Service."""
@@ -339,7 +336,7 @@ class Services:
         services = [service for service in self._lab.monitor.own_services if service.inside]
         find_silent = partial(self._find_silent_probes, services)
         try:
-            silent_probes = self._lab.expect_quietly(
+            silent_probes = self._lab.internal.expect_quietly(
                 find_silent, _have_enough_samples, within=_FIRST_REQUESTS_TIMEOUT
             )
         except TimedOut:
@@ -390,7 +387,7 @@ class Services:
     def _find_cause(self, probe: str, detail: str) -> tuple[str, Diagnosis]:
         """Return the name of a probe's target, and why requests fail with the error `detail`."""
         lab = self._lab
-        diagnoser = Diagnoser(lab.api, lab.context())
+        diagnoser = Diagnoser(lab.api, self._name_context())
         for service in lab.monitor.own_services:
             if service.probe_name == probe:
                 service_object = self.watched.get_service_object(probe)

@@ -17,7 +17,7 @@ from endpoint_setups import variant, written
 from production import PRODUCTION, has_reached_production
 from verdicts import demand
 
-from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status, until
+from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints import causes, layout
 from kubedrill.endpoints.directory import read as read_setup
@@ -27,6 +27,7 @@ from kubedrill.results import run_files
 from kubedrill.results.run import Run, Verdict
 from kubedrill.scenario import endpoint_swap, runner
 from kubedrill.system import shell
+from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.usefixtures("as_before")]

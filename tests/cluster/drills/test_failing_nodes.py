@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.api import status, until
+from kubedrill.api import status
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.system import shell
+from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

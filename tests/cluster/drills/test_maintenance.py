@@ -16,13 +16,14 @@ from drilling import DRILLS, control, function
 from production import PRODUCTION, has_reached_production
 from verdicts import demand
 
-from kubedrill.api import Runbook, status, until
+from kubedrill.api import Runbook, status
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import Run
 from kubedrill.scenario import runner
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

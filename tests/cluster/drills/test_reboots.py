@@ -10,10 +10,12 @@ from functools import partial
 
 import pytest
 
-from kubedrill.api import HELLO_IMAGE, KubedrillError, Node, StopNode, inject, to_yaml, until
+from kubedrill.api import HELLO_IMAGE, KubedrillError, Node, StopNode, to_yaml
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.faults.injection import inject
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
+from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 DOWNTIME = 12

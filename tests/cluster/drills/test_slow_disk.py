@@ -14,13 +14,14 @@ from pathlib import Path
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.api import Node, SlowDisk, until
+from kubedrill.api import Node, SlowDisk
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.injection import inject
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd, etcd_metrics, loadbalancer
 from kubedrill.system import shell
+from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -45,6 +45,7 @@ class ScriptedLab:
         self.evictions: list[dict[str, Any]] = []
         self.requirements: list[SimpleNamespace] = []
         self.facts: dict[str, str] = {}
+        self.internal = SimpleNamespace(services=SimpleNamespace(add=self._add_service))
 
     def prove(self) -> None:
         proof.proof("shop/cart", [FINDING]).body(self)
@@ -76,7 +77,7 @@ class ScriptedLab:
     def now(self) -> float:
         return self.clock
 
-    def add_service(self, probe: UserService) -> str:
+    def _add_service(self, probe: UserService) -> str:
         self.probes.append(probe)
         return probe.probe_name
 

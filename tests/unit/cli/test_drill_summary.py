@@ -62,7 +62,7 @@ def run(drill, cluster, console, *, slow, parts, watching, summary, is_cluster_t
     if drill.title == "ctrl-c":
         raise KeyboardInterrupt
     if drill.title == "bug":
-        drill.body(SimpleNamespace(rollbacks=SimpleNamespace()))
+        drill.body(SimpleNamespace(internal=SimpleNamespace(rollbacks=SimpleNamespace())))
     run = Run(drill.name, "", drill.title, f"why {drill.name}", "", 12.3, {}, "", "")
     return run, Path("/runs") / drill.name
 

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import cast
+from unittest.mock import Mock
 
 import pytest
 import saved_images as saved
@@ -19,6 +20,7 @@ from kubedrill.clusters.container_images import load
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.scenario.lab import Lab
 from kubedrill.system.shell import Result
 
 # {name: architecture and texts}
@@ -151,6 +153,15 @@ def test_a_file_or_a_folder(
     run(source, nodes)
     assert imports.taken == on_both("docker.io/me/app:1")
     assert all(node.disk == {} for node in nodes), "nothing is left on the nodes"
+
+
+def test_a_drill_loads_an_image_with_one_call(
+    nodes: list[FakeNode], imports: Imports, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kubedrill.scenario.lab.Docker", FakeEngine)
+    Lab.load_image(Mock(cluster=Mock(nodes=nodes)), "app:1")
+    assert list(imports.taken["lab-worker-1"]) == ["docker.io/library/app:1"]
+    assert sorted(imports.taken) == ["lab-control-plane-1", "lab-worker-1"]
 
 
 @pytest.mark.parametrize(

@@ -8,11 +8,12 @@ from types import SimpleNamespace
 import pytest
 from controller_lab import FIRST, ControllerLab, watch
 
-from kubedrill.api import ControllerCheck, Interruption, Reaction
+from kubedrill.api import Interruption, Reaction
 from kubedrill.errors import KubedrillError
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.scenario.controllers import audit_switch
 from kubedrill.scenario.controllers.audit_switch import Watchers
+from kubedrill.scenario.controllers.controller_check import ControllerCheck
 from kubedrill.scenario.controllers.reactions import ReactionTimer
 from kubedrill.scenario.controllers.workloads import ContainerRun
 

@@ -7,10 +7,11 @@ from dataclasses import replace
 import pytest
 from controller_lab import FIRST, SECOND, ControllerLab, watch
 
-from kubedrill.api import ControllerCheck, Leader, Leaders, Reaction
+from kubedrill.api import Leader, Leaders, Reaction
 from kubedrill.judge.findings import controllers
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.controllers.api_requests import ApiRequest
+from kubedrill.scenario.controllers.controller_check import ControllerCheck
 from kubedrill.scenario.controllers.old_leader import LEASES, OldLeader
 from kubedrill.scenario.controllers.reactions import ReactionTimer
 from kubedrill.scenario.controllers.workloads import ContainerRun

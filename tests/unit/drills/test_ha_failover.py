@@ -10,8 +10,9 @@ from unittest.mock import MagicMock
 import loading
 import pytest
 
-from kubedrill.api import Target, Timers, until
+from kubedrill.api import Target, Timers
 from kubedrill.errors import CommandFailed
+from kubedrill.system.wait import until
 
 MEMBERS = [
     SimpleNamespace(name=name, role="control-plane", address=name)

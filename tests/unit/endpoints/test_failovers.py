@@ -14,11 +14,13 @@ import faulty_world
 import lab_world
 import pytest
 
-from kubedrill.api import FailoverCheck, FaultRefused, Harm, Lab, Result, heal, inject, recovery
+from kubedrill.api import FailoverCheck, Harm, Lab, Result, recovery
 from kubedrill.endpoints import directory, layout, node_files
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.install import SwapEndpoint
 from kubedrill.endpoints.running import ApiEndpoint, parse_holding_periods
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import heal, inject
 from kubedrill.judge.findings import failovers
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.verdict import Ending, InterruptedWithResults, judge

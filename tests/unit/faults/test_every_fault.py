@@ -13,7 +13,8 @@ from example_faults import FAULTS
 from faulty_world import Killed, World
 
 from kubedrill import api
-from kubedrill.api import Fault, heal, inject
+from kubedrill.api import Fault
+from kubedrill.faults.injection import heal, inject
 from kubedrill.faults.model import Command
 from kubedrill.faults.needs import TRIALS
 from kubedrill.faults.undo.journal import Entry

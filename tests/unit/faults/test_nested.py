@@ -6,8 +6,9 @@ import faulty_world
 import pytest
 from faulty_world import World
 
-from kubedrill.api import StaticPod, StopUnit, inject
+from kubedrill.api import StaticPod, StopUnit
 from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import inject
 from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture

@@ -9,7 +9,8 @@ import faulty_world
 import pytest
 from faulty_world import World, broken_while
 
-from kubedrill.api import ClusterView, Command, Fault, OnNode, Plan, Text, node_name
+from kubedrill.api import ClusterView, Command, Fault, OnNode, Plan, Text
+from kubedrill.faults.model import node_name
 
 world = faulty_world.world  # a fixture
 

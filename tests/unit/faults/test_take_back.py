@@ -18,6 +18,7 @@ from kubedrill import api
 from kubedrill.course.practice import HiddenFault
 from kubedrill.faults.control_plane import config, selfhosting
 from kubedrill.faults.control_plane.api_server import ApiServerFlags
+from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Action, Command, Fault, Plan
 from kubedrill.faults.undo import older_entries
 from kubedrill.faults.undo.steps import KeepEdits, KeepObjects, RunsAsWritten
@@ -214,7 +215,7 @@ def test_a_clash_names_the_flag_and_offers_a_new_cluster(
     if not is_clash:
         api.require_no_clash(node, fault)
         return
-    with pytest.raises(api.FaultRefused, match=rf"(?s){flag[2:].partition('=')[0]}.*--fresh"):
+    with pytest.raises(FaultRefused, match=rf"(?s){flag[2:].partition('=')[0]}.*--fresh"):
         api.require_no_clash(node, fault)
 
 

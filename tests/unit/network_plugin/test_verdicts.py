@@ -41,6 +41,7 @@ class Nodes:
         self.lab = lab = Mock(
             now=lambda: self.seconds, read=lambda read: read(), expect_quietly=self.wait
         )
+        lab.internal = lab
         lab.cluster.spec.has_flannel = False
         lab.api.plugin.return_value = Plugin(
             "Cilium", "1", (PluginWorkload("n", "cilium", 3, 3, is_agent=True),)
@@ -78,7 +79,7 @@ class Nodes:
             self.seconds = 55
             if gives_up:
                 raise Unmet(GAVE_UP)
-        return self.lab.add_requirement.call_args.args[0]
+        return self.lab.internal.add_requirement.call_args.args[0]
 
 
 @pytest.mark.parametrize("gives_up", [False, True])

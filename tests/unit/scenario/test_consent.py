@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from kubedrill import api
+from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import PutBack
 from kubedrill.scenario import discovery, scenario
 from kubedrill.scenario.safeguards import consent
@@ -25,13 +26,13 @@ def play(cluster: str, change: Any) -> None:
     lab: Any = SimpleNamespace(
         cluster=SimpleNamespace(spec=SimpleNamespace(name=cluster)), shared=True
     )
-    lab.rollbacks = Rollbacks(lab)
+    lab.internal = SimpleNamespace(rollbacks=Rollbacks(lab))
 
     def body(lab: Any) -> None:
         if isinstance(change, PutBack):
-            lab.rollbacks.require_consent(change)
+            lab.internal.rollbacks.require_consent(change)
         else:
-            lab.rollbacks.prepare(change)
+            lab.internal.rollbacks.prepare(change)
 
     consent.with_consent_check(scenario()(body)).body(lab)
 
@@ -40,10 +41,10 @@ def play(cluster: str, change: Any) -> None:
     "change", [RESTORE, api.NotUndone(RESTORE), api.SelfHosted(("a",)), PutBack("before")], ids=str
 )
 def test_it_is_refused_on_a_cluster_of_the_user(change: Any) -> None:
-    with pytest.raises(api.FaultRefused, match=r"(?s)--name lab.*--fresh"):
+    with pytest.raises(FaultRefused, match=r"(?s)--name lab.*--fresh"):
         play("lab", change)
     # A kept cluster of an earlier run is the user's, too.
-    with pytest.raises(api.FaultRefused):
+    with pytest.raises(FaultRefused):
         play("drill-4711-1", change)
 
 

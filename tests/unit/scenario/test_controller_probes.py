@@ -124,7 +124,7 @@ def test_a_worker_that_was_not_ready_meanwhile_fails_it(
 def test_a_deaf_watch_is_reported(world: World, seconds: float, notes: list[str]) -> None:
     deaf_for(world, seconds)
     ControllerProbes(world.lab).explain("so it goes")
-    assert world.lab.notes[1:] == notes
+    assert world.lab.internal.notes[1:] == notes
 
 
 def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) -> None:
@@ -135,7 +135,7 @@ def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) 
     probes.require_resumed(between=(0, 1), when="")
     probes.explain("so it goes")
     assert world.lab.requirements == []
-    assert [omission.name for omission in world.lab.omissions] == ["pod-api"]
+    assert [omission.name for omission in world.lab.internal.omissions] == ["pod-api"]
 
 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:

@@ -118,6 +118,7 @@ class SlowDiskLab:
         self.watched_seconds: list[float] = []
         self.doubts: list[str] = []
         self.readings: list[DrillFigure] = []
+        self.internal = self
 
     def answer(self, node: FakeNode, call: Call) -> Result:
         assert call.timeout, "a command on a node with a slow disk may hang"

@@ -69,6 +69,7 @@ class SampledLab:
     is_without_pods: bool = False
 
     def __post_init__(self) -> None:
+        self.internal = self
         self.requirements: list[Requirement] = []
         self.add_requirement = self.requirements.append
         self.has_probe = self.samples.__contains__

@@ -157,9 +157,11 @@ class TestFault:
         world.clock.time = 10
         with world.lab.fault(WORKER, role="runs a pod"):
             world.clock.sleep(9)
-        assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "runs a pod", 10, 22)]
-        assert world.lab.windows() == [(10, 22)]
-        assert world.lab.span() == (10, 22)
+        assert world.lab.internal.spans == [
+            FaultSpan("stop kubelet", "worker-1", "runs a pod", 10, 22)
+        ]
+        assert world.lab.internal.windows() == [(10, 22)]
+        assert world.lab.internal.span() == (10, 22)
 
     def test_the_story(self, world: World) -> None:
         with world.lab.fault(WORKER):
@@ -183,7 +185,7 @@ class TestFault:
         assert raised.value is error
         assert world.stopped == set()
         assert world.journal.is_empty()
-        assert [span.healed for span in world.lab.spans] == [3]
+        assert [span.healed for span in world.lab.internal.spans] == [3]
         assert world.narrator.phase == "heal"
 
     def test_two_faults_heal_in_reverse_order(self, world: World) -> None:
@@ -194,7 +196,7 @@ class TestFault:
             "lab-worker-2: systemctl start containerd",
             "lab-worker-1: systemctl start kubelet",
         ]
-        assert world.lab.spans == [
+        assert world.lab.internal.spans == [
             FaultSpan("stop kubelet", "worker-1", "", 0, 6),
             FaultSpan("stop containerd", "worker-2", "", 1, 6),
         ]
@@ -203,17 +205,17 @@ class TestFault:
         world.cannot_start("kubelet")
         with pytest.raises(HealFailed, match="Docker is gone"), world.lab.fault(WORKER):
             world.clock.sleep(5)
-        assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
+        assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
         assert not world.journal.is_empty()
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
         world.clock.time = 40
-        assert world.lab.windows() == [(0, 40)]
+        assert world.lab.internal.windows() == [(0, 40)]
 
     def test_of_two_heals_one_fails(self, world: World) -> None:
         world.cannot_start("containerd")
         with pytest.raises(HealFailed), world.lab.fault(WORKER, OTHER):
             pass
-        assert [(span.target, span.healed) for span in world.lab.spans] == [
+        assert [(span.target, span.healed) for span in world.lab.internal.spans] == [
             ("worker-1", 4),
             ("worker-2", None),
         ]
@@ -236,14 +238,14 @@ class TestFault:
         with pytest.raises(FaultRefused), world.lab.fault(WORKER, OTHER):
             reached.append("the block")
         assert reached == []
-        assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, 3)]
+        assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, 3)]
         assert world.journal.is_empty()
         assert world.stopped == {"lab-worker-2"}
 
     def test_one_whose_heal_is_left_out_is_not_called_healed(self, world: World) -> None:
         with world.lab.fault(NotUndone(WORKER)):
             pass
-        assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
+        assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
 
     def test_a_computer(self, world: World) -> None:
@@ -263,7 +265,7 @@ class TestFaultPeriod:
             world.clock.sleep(10)
             assert period.end == 14
         world.clock.sleep(50)
-        assert (period.start, period.end) == (3, 16) == world.lab.span()
+        assert (period.start, period.end) == (3, 16) == world.lab.internal.span()
 
     def test_it_covers_all_faults_of_its_block_and_no_later_one(self, world: World) -> None:
         with world.lab.fault(WORKER, OTHER) as period:
@@ -378,8 +380,8 @@ class TestPhases:
         assert (world.monitor.stops, world.narrator.phase) == (1, "verify")
 
     def test_quietly(self, world: World) -> None:
-        assert world.lab.expect_quietly(lambda: 5, at_least(5), within=1) == 5
+        assert world.lab.internal.expect_quietly(lambda: 5, at_least(5), within=1) == 5
         with pytest.raises(TimedOut, match="a settled cluster"):
-            world.lab.expect_quietly(lambda: 4, at_least(5), within=3)
+            world.lab.internal.expect_quietly(lambda: 4, at_least(5), within=3)
         assert world.clock.time == pytest.approx(3)
         assert world.told == []

@@ -6,6 +6,7 @@ from typing import Any, cast
 
 import lab_world
 import pytest
+import yaml
 from lab_world import Make, World
 
 from kubedrill.errors import CommandFailed, NotFound
@@ -23,7 +24,7 @@ class TestCluster:
         leader = Target("lab-control-plane-1", "etcd leader", "etcdctl says so")
         assert world.lab.target(leader) is leader
         world.lab.target(Target("lab-worker-1", "runs a pod"))
-        assert world.lab.targets == {
+        assert world.lab.internal.targets == {
             "lab-control-plane-1": "etcd leader (etcdctl says so)",
             "lab-worker-1": "runs a pod",
         }
@@ -32,7 +33,7 @@ class TestCluster:
 
     def test_facts_are_texts(self, world: World) -> None:
         world.lab.fact("replaced after", 3.5)
-        assert world.lab.facts == {"replaced after": "3.5"}
+        assert world.lab.internal.facts == {"replaced after": "3.5"}
 
     def test_nodes(self, make: Make) -> None:
         lab = make(control_planes=3, workers=1).lab
@@ -103,6 +104,15 @@ class TestCluster:
             "kind: Namespace",
             "kind: Service",
         ]
+
+    def test_an_object_without_a_namespace_goes_into_that_of_the_drill(self, world: World) -> None:
+        world.lab.apply(
+            {"kind": "ConfigMap", "metadata": {"name": "a"}},
+            {"kind": "ConfigMap", "metadata": {"name": "b", "namespace": "shop"}},
+        )
+        manifest = world.provider.node("lab-control-plane-1").calls[-1].stdin or ""
+        _, *objects = yaml.safe_load_all(manifest)
+        assert [item["metadata"].get("namespace") for item in objects] == ["drill", "shop"]
 
     def test_a_port_that_a_user_has_taken_is_left_to_the_user(self, world: World) -> None:
         answers = [

@@ -253,6 +253,12 @@ class Nodes(FakeKube):
         )
 
 
+def test_no_image_is_loaded_into_the_nodes_of_others(make: Make) -> None:
+    there, _ = make({})
+    with pytest.raises(KubedrillError, match="shop:dev cannot be loaded"):
+        there.load_image("shop:dev")
+
+
 def test_a_control_plane_that_takes_pods_is_no_target(make: Make) -> None:
     cluster = foreign(FakeLogin())
     cluster = replace(cluster, nodes=(ForeignNode("plane", "control-plane", ""), *cluster.nodes))
@@ -302,7 +308,7 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
     there.require_downtime("service", 5)
     there.require_no_failure("api-read")
     assert [one.text for one in there.requirements] == ["The api-read: no failed request"]
-    assert there.facts == {
+    assert there.internal.facts == {
         "not measured on this cluster: service": "it needs the addresses of nodes"
     }
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import lab_world
 import pytest
+from kubedrill._compat import judging
 from lab_world import WORKER, Make, World, at_least
 
-from kubedrill._compat import judging
 from kubedrill.judge import requirements
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.judge.writes import WritesCheck
@@ -70,7 +70,7 @@ class TestRequire:
         for _ in range(2):
             with world.lab.fault(WORKER):
                 world.clock.sleep(12)
-        second = world.lab.span()
+        second = world.lab.internal.span()
         world.monitor.gaps, world.monitor.failure = (
             ((2, 4), (second[0] + 2, second[0] + 8)),
             "refused",
@@ -86,7 +86,7 @@ class TestRequire:
     def test_only_the_api_leaves_refusals_out_of_a_p99(self, world: World) -> None:
         world.monitor.gaps, world.monitor.failure = ((10, 30),), "refused"
         world.lab.require_latency("service", 0.2)
-        world.lab.services.require_limit("service", 0.2, "latency")
+        world.lab.internal.services.require_limit("service", 0.2, "latency")
         assert [one.state for one in world.lab.requirements] == ["met", "not met"]
 
     @pytest.mark.parametrize(
@@ -250,7 +250,7 @@ class TestFullCores:
     def test_a_limit_of_time_that_is_not_met_is_a_doubt(self, full: World) -> None:
         full.monitor.gaps = ((1.0, 9.0),)
         full.lab.require_downtime("service", 2)
-        (doubt,) = full.lab.excuses
+        (doubt,) = full.lab.internal.excuses
         assert doubt.endswith(
             "the nodes themselves used all cores: too busy for a verdict on this)"
         )
@@ -291,7 +291,7 @@ class TestFullCores:
 
     def test_what_took_too_long_is_excused_as_a_gap_is(self, full: World) -> None:
         full.lab.require_within("the API is back", 10, 37, 25)
-        assert full.lab.excuses[0].startswith(
+        assert full.lab.internal.excuses[0].startswith(
             "the API is back within 25 s: 27.0 s (the nodes themselves"
         )
         assert full.required() == [("the API is back within 25 s", "27.0 s", False, "within")]
@@ -304,12 +304,12 @@ class TestFullCores:
 
     def test_one_that_is_met_is_met(self, full: World) -> None:
         full.lab.require_downtime("service", 2)
-        assert full.lab.excuses == []
+        assert full.lab.internal.excuses == []
         assert full.lab.requirements[0].ok
 
     def test_what_was_lost_is_lost(self, full: World) -> None:
         full.lab.require("it is there", False, "nothing")
-        assert full.lab.excuses == []
+        assert full.lab.internal.excuses == []
 
     def test_a_lane_that_fell_silent_has_its_reason(self, full: World) -> None:
         full.monitor.silent = {"service"}

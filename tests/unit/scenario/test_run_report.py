@@ -129,7 +129,7 @@ class TestReport:
         asked: list[bool] = []
         for slow in (True, False):
             # each run has a folder of its own, by the second
-            world.run(lambda lab: asked.append(lab.slow), slow=slow)
+            world.run(lambda lab: asked.append(lab.internal.slow), slow=slow)
             shell.run(["rm", "-r", str(runner.runs())])
         assert asked == [True, False]
 

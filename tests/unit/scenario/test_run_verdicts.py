@@ -13,12 +13,13 @@ import pytest
 import run_world
 from fake_computer import Computer
 from fake_node import Call
+from kubedrill._compat.judging import verdict
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
-from kubedrill._compat.judging import verdict
-from kubedrill.api import ShrinkBack, inject
+from kubedrill.api import ShrinkBack
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.faults.injection import inject
 from kubedrill.faults.model import NotUndone
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.clock import ClockReading, RunClock

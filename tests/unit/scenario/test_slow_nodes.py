@@ -39,18 +39,18 @@ class TestSlowNodes:
     def test_a_limit_of_time_that_is_not_met_is_a_doubt(self, slow: World) -> None:
         slow.monitor.gaps = ((1.0, 9.0),)
         slow.lab.require_downtime("service", 2)
-        (doubt,) = slow.lab.excuses
+        (doubt,) = slow.lab.internal.excuses
         assert "slower than real hardware" in doubt
         assert "longest outage" in doubt, "with the figure"
 
     def test_what_was_lost_is_lost_on_slow_nodes_too(self, slow: World) -> None:
         slow.lab.require("it is there", False, "nothing")
         slow.lab.require_downtime("service", 2)
-        assert slow.lab.excuses == []
+        assert slow.lab.internal.excuses == []
 
     def test_the_report_tells_it(self, slow: World, world: World) -> None:
-        assert slow.lab.facts["nodes are slower than real hardware"] == "17 times"
-        assert world.lab.facts == {}
+        assert slow.lab.internal.facts["nodes are slower than real hardware"] == "17 times"
+        assert world.lab.internal.facts == {}
 
     def container(self, world: World) -> dict[str, Any]:
         """The container of the Deployment that was applied."""

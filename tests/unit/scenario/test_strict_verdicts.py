@@ -36,8 +36,8 @@ def crash(world: World, outage: tuple[float, float]) -> None:
     monitor.own_services = [CART]
     monitor.gaps = (outage,)
     world.clock.time = 40
-    world.lab.spans.append(FaultSpan("kill node", "worker-1", "", 5, 30))
-    world.lab.services.crashes.append(Crash(5, 5, 30, False, False))
+    world.lab.internal.spans.append(FaultSpan("kill node", "worker-1", "", 5, 30))
+    world.lab.internal.services.crashes.append(Crash(5, 5, 30, False, False))
 
 
 @pytest.mark.parametrize(("gaps", "missed"), [((), []), (((10, 10.1),), ["gap"])])
@@ -70,7 +70,7 @@ def test_an_outage_on_purpose_has_no_limit(world: World) -> None:
 
 def test_a_limit_of_the_users_replaces_the_default(world: World) -> None:
     crash(world, (6, 20))
-    world.lab.services.require_limit(CART.probe_name, 60)
+    world.lab.internal.services.require_limit(CART.probe_name, 60)
     default_limits.require(world.lab)
     assert [item.state for item in world.lab.requirements] == ["met"]
 
@@ -84,7 +84,7 @@ def test_a_limit_that_only_shorter_timers_meet_is_not_tested(
 ) -> None:
     crash(world, outage)
     production_timers.check(world.lab, [UserLimit(CART.probe_name, DOWNTIME, limit)], grace=20)
-    assert [item.name for item in world.lab.omissions] == omissions
+    assert [item.name for item in world.lab.internal.omissions] == omissions
 
 
 @pytest.mark.parametrize(("only_measures", "is_missed"), [(False, True), (True, False)])
@@ -93,7 +93,7 @@ def test_a_probe_that_never_returns_fails_the_run(
 ) -> None:
     world.monitor.gaps = ((30, 50),)
     world.monitor.down = ["pod-dns"]
-    world.lab.only_measures = only_measures
+    world.lab.internal.only_measures = only_measures
     world.lab.verify()
     missed = [item.text for item in world.lab.requirements if item.state == "not met"]
     assert missed == (["The pod-dns: works again after the drill"] if is_missed else [])
@@ -105,8 +105,8 @@ def test_a_probe_that_never_returns_fails_the_run(
 def test_a_fault_makes_its_claim(world: World, node: str, claims: set[DrillClaim]) -> None:
     with world.lab.fault(KillNode(node)):
         pass
-    assert world.lab.claims == claims
-    assert len(world.lab.services.crashes) == 1
+    assert world.lab.internal.claims == claims
+    assert len(world.lab.internal.services.crashes) == 1
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,9 @@ def test_a_busy_host_excuses_no_refusal(
     world.monitor.starve(0, 100)
     with world.lab.fault(KillNode("worker-1")), pytest.raises(error):
         world.lab.expect("writes work", lambda: None, lambda _: (False, last_seen), within=10)
-    assert [(item.what, item.seconds) for item in world.lab.expectations] == [("writes work", None)]
+    assert [(item.what, item.seconds) for item in world.lab.internal.expectations] == [
+        ("writes work", None)
+    ]
 
 
 def test_a_refused_write_is_no_timeout() -> None:

@@ -62,8 +62,10 @@ def test_dns_is_named_if_it_fails_beside_a_service(
     samples = world.monitor.samples()
     samples[LANE] += (Sample(9, 10, "unknown", "i/o timeout"),)
     samples["pod-dns"] = (Sample(8, 8, "ok"), Sample(9, 10, lookup))
-    world.lab.services.add_final_notes()
-    assert any(note.startswith("1 of 2 DNS lookups") for note in world.lab.notes) == is_noted
+    world.lab.internal.services.add_final_notes()
+    assert (
+        any(note.startswith("1 of 2 DNS lookups") for note in world.lab.internal.notes) == is_noted
+    )
 
 
 def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
@@ -72,7 +74,7 @@ def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
     world.lab.baseline(1)
     api.objects["pods"] = [pod(TWO)]
     world.lab.find_watched_node([ONE, TWO])
-    assert world.lab.services.watched.placement == {"shop/cart": {ONE: 2, TWO: 1}}
+    assert world.lab.internal.services.watched.placement == {"shop/cart": {ONE: 2, TWO: 1}}
 
 
 @pytest.mark.parametrize(("killed", "hit"), [("worker-1", True), (TWO, False)])
@@ -81,9 +83,9 @@ def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool
     world.lab.baseline(1)
     with world.lab.fault(KillNode(killed)):
         pass
-    world.lab.services.add_final_notes()
-    world.lab.services.require_limit(LANE, 5)
-    assert [note.partition(" (")[0] for note in world.lab.notes] == (
+    world.lab.internal.services.add_final_notes()
+    world.lab.internal.services.require_limit(LANE, 5)
+    assert [note.partition(" (")[0] for note in world.lab.internal.notes] == (
         [] if hit else ["no pod of shop/cart was hit"]
     )
     assert world.lab.requirements[0].ok
@@ -97,8 +99,10 @@ def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evi
     world.lab.baseline(1)
     if evicted:
         api.objects["pods"] = [pod(TWO)]
-    world.lab.services.add_final_notes()
-    assert [item.name for item in world.lab.omissions] == ([] if evicted else ["spared:shop/cart"])
+    world.lab.internal.services.add_final_notes()
+    assert [item.name for item in world.lab.internal.omissions] == (
+        [] if evicted else ["spared:shop/cart"]
+    )
 
 
 @pytest.mark.parametrize(("owner", "has_failed"), [("ReplicaSet", True), ("DaemonSet", False)])
@@ -109,7 +113,7 @@ def test_a_pod_that_is_back_on_the_drained_node_fails_the_run(
     returned["metadata"]["ownerReferences"] = [{"kind": owner}]
     watching(world, ShopApi([returned, pod(TWO)]))
     world.lab.baseline(1)
-    world.lab.services.require_emptied([ONE])
+    world.lab.internal.services.require_emptied([ONE])
     problems = [item.measured for item in world.lab.requirements if item.proven]
     assert [f"runs on the drained {ONE}: it tolerates" in text for text in problems] == (
         [True] if has_failed else []
@@ -122,8 +126,8 @@ def test_pods_that_cannot_be_read_are_not_called_spared(world: World, at_first: 
     watching(world, api)
     world.lab.baseline(1)
     api.forbidden = "pods"
-    world.lab.services.add_final_notes()
-    assert world.lab.notes == [
+    world.lab.internal.services.add_final_notes()
+    assert world.lab.internal.notes == [
         "it is unknown whether a pod of shop/cart was hit (cannot list pods)"
     ]
 
@@ -174,10 +178,10 @@ def test_a_service_that_never_responds(
     watching(world, api, outcome="failed")
     with pytest.raises(error, match="no good response from shop/cart"):
         world.lab.baseline(1)
-    assert says in world.lab.notes[0]
+    assert says in world.lab.internal.notes[0]
     world.monitor.waits.totals = [(0, 0), (40, 40)]
-    world.lab.services.add_final_notes()
-    world.lab.services.require_limit(LANE, 5)
+    world.lab.internal.services.add_final_notes()
+    world.lab.internal.services.require_limit(LANE, 5)
     assert {one.state for one in world.lab.requirements} == {state}
 
 
@@ -202,9 +206,11 @@ def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(
 ) -> None:
     watching(world, ShopApi([pod(node) for node in nodes]))
     world.lab.baseline(1)
-    fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.services.watched)
-    world.lab.services.add_final_notes()
+    fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.internal.services.watched)
+    world.lab.internal.services.add_final_notes()
     assert (
-        any(f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.notes)
+        any(
+            f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.internal.notes
+        )
         == is_noted
     )

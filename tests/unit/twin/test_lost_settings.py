@@ -72,14 +72,14 @@ def lab(source: SourceCluster) -> Mock:
         pod["spec"]["nodeName"] = NODE
     source.add_node(NODE, maxPods=50)
     source.add_flag([NODE], SCHEDULER, "--v=4")
-    lab = Mock(api=source, omissions=[])
+    lab = Mock(api=source, internal=Mock(omissions=[]))
     lab.cluster.spec = ClusterSpec(workers=0)
     lab.read.side_effect = lambda read, within: read()
     return lab
 
 
 def judged(lab: Mock) -> Requirement:
-    return lab.add_requirement.call_args.args[0]
+    return lab.internal.add_requirement.call_args.args[0]
 
 
 def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:

@@ -49,9 +49,10 @@ class Upgrade:
         self.notes: list[str] = []
         lab = Mock(api=self.api, add_requirement=self.requirements.append, note=self.notes.append)
         self.say = lab.say
+        lab.internal = lab
         lab.cluster.spec = spec
-        lab.omissions = omissions.list_all(spec)
-        lab.claims = set()
+        lab.internal.omissions = omissions.list_all(spec)
+        lab.internal.claims = set()
         self._lab = lab
         lab.read.side_effect = lambda read, within: read()
         self.check = SettingsCheck(lab)
@@ -60,8 +61,10 @@ class Upgrade:
         """Return the verdict, and the names of the omissions that keep it from passing."""
         self.check.require_kept(excuse)
         # The source of these tests is smaller than some of its twins, and has another version.
-        about_edits = [item for item in self._lab.omissions if item.kind not in OTHER_KINDS]
-        self.requirements += weighing.list_requirements(about_edits, self._lab.claims)
+        about_edits = [
+            item for item in self._lab.internal.omissions if item.kind not in OTHER_KINDS
+        ]
+        self.requirements += weighing.list_requirements(about_edits, self._lab.internal.claims)
         return judge(Ending(), self.requirements, []).verdict, weighing.list_open(self.requirements)
 
 
@@ -354,15 +357,17 @@ def test_the_lines_of_an_earlier_release_count() -> None:
 
 def test_each_run_lists_the_omissions(source: SourceCluster, tmp_path: Path) -> None:
     source.add_flag("a", API_SERVER, OIDC)
-    lab = Mock(omissions=[])
+    lab = Mock(internal=Mock(omissions=[]))
     lab.cluster.spec = source.twin(tmp_path)
     lab.kubectl_retrying.return_value.stdout = ""
     lab.kubectl.side_effect = InterruptedError  # ends the preparation at its first change
     with pytest.raises(InterruptedError):
         Caretaker(lab.cluster, Mock()).prepare(lab)
-    assert [item.name for item in lab.omissions if item.kind == "edit"] == [OIDC_NAME]
-    assert [item.kind for item in lab.omissions if "load balancer" in item.text] == ["setting"]
-    lab.add_requirement.assert_not_called()
+    assert [item.name for item in lab.internal.omissions if item.kind == "edit"] == [OIDC_NAME]
+    assert [item.kind for item in lab.internal.omissions if "load balancer" in item.text] == [
+        "setting"
+    ]
+    lab.internal.add_requirement.assert_not_called()
 
 
 def test_a_data_directory_that_is_pointed_back_is_lost() -> None:
