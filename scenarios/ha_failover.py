@@ -424,10 +424,10 @@ def _has_stopped(silent_seconds: float) -> CheckResult:
     return silent_seconds >= 3, f"silent for {silent_seconds:.1f} s"
 
 
-def _format_summary(api_seconds: float, pod_seconds: float | None, setup: FailoverSetup) -> str:
+def _format_summary(api_seconds: float, pod_seconds: float, setup: FailoverSetup) -> str:
     """Return the report's summary: how soon the API was back for outside clients and for pods.
 
-    `api_seconds` is 0 if no request failed. `pod_seconds` is None if it could not be measured.
+    Each number of seconds is 0 if no request failed.
     """
     victims = EXTERNAL_ETCD_VICTIMS if setup.has_external_etcd else "a node"
     if setup.further_victims:

@@ -139,7 +139,7 @@ def judge(
     A proven failure always fails the run. Any other missed requirement fails it unless a doubt
     voids that requirement. A doubt that is given as a plain string concerns all measurements.
     """
-    requirements = _add_old_failure(ending, requirements)
+    requirements = _add_failed_ending(ending, requirements)
     # Flaws of the run itself: the host slept (AWAKE), or a probe never got a response (ANSWERED).
     # They come first in the reason, unless there is a proven failure.
     run_flaws = describe_undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
@@ -171,8 +171,10 @@ def judge(
     return Judged("passed", f"{several(len(requirements), 'requirement')} met")
 
 
-def _add_old_failure(ending: Ending, requirements: Sequence[Requirement]) -> Sequence[Requirement]:
-    """Add the requirement for an `Unmet`, which runs of earlier releases have only as an ending."""
+def _add_failed_ending(
+    ending: Ending, requirements: Sequence[Requirement]
+) -> Sequence[Requirement]:
+    """Let an ending with an `Unmet` fail the run, also if no requirement stands for it."""
     is_recorded = any(item.kind == EXPECTATION for item in requirements)
     if ending.error and not ending.untrustworthy and not is_recorded:
         return [missed_expectation(ending.error), *requirements]

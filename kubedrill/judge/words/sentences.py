@@ -1,6 +1,6 @@
 """State the verdict of a run in one sentence: who was affected, how long, and what was allowed.
 
-All lines are derived from the stored report, so older reports get them too.
+All lines are derived from the stored report.
 """
 
 from __future__ import annotations

@@ -97,7 +97,7 @@ def suggest_checkups(run: Run) -> list[NextStep]:
 
 
 def _list_cluster_flags(run: Run) -> Sequence[str]:
-    """Return the flags that name the cluster. Older reports have only its name or its context."""
+    """Return the flags that name the cluster. A run stores them only if they are not `--name`."""
     if run.invocation.cluster_flags:
         return run.invocation.cluster_flags
     for key in ("name", "context"):

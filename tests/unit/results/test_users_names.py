@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.judge.words import plain_reasons
 from kubedrill.probes import in_pod
 from kubedrill.report import changes
 from kubedrill.results import history, run_files
@@ -29,11 +28,6 @@ def test_in_a_stored_sample(tmp_path: Path) -> None:
     samples = (Sample(1, 2, "failed", LOOKUP),)
     run_files.write_samples(samples, tmp_path, "own-web")
     assert run_files.read_samples(tmp_path, "own-web") == samples
-
-
-def test_in_a_reason() -> None:
-    reason = "shop/answers is ready: not within 5 s (waited 5.1 s)"
-    assert "shop/answers" in plain_reasons.reword_reason(reason)
 
 
 @pytest.mark.parametrize(

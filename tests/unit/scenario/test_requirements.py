@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import lab_world
 import pytest
-from kubedrill._compat import judging
 from lab_world import WORKER, Make, World, at_least
 
 from kubedrill.judge import requirements

@@ -13,7 +13,6 @@ import pytest
 import run_world
 from fake_computer import Computer
 from fake_node import Call
-from kubedrill._compat.judging import verdict
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
