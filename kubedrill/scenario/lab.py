@@ -347,6 +347,9 @@ class Lab:
             node_ports: the nodes at which NODE_PORT_PROBE calls hello. By default these are the
                 workers, or else the control planes.
         """
+        # A drill of the user's may run only its own application, but some probes call hello.
+        if self.internal.is_users_drill and not baseline.read_hello_address(self):
+            workload.run_hello(self, replicas=2)
         self.monitor.dense = dense
         self.monitor.node_port_hosts = list(node_ports)
         self._narrator.enter("baseline")

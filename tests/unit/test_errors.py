@@ -13,7 +13,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 ALL = [
     kind
     for _, kind in inspect.getmembers(errors, inspect.isclass)
-    if kind.__module__ == errors.__name__
+    if kind.__module__ == errors.__name__ and issubclass(kind, BaseException)
 ]
 
 

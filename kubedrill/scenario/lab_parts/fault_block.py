@@ -17,7 +17,7 @@ from kubedrill.results.run import (
 )
 from kubedrill.scenario.lab_parts.internals import LabInternals
 from kubedrill.scenario.output.narrator import Narrator
-from kubedrill.scenario.recording.periods import Crash, FaultPeriod
+from kubedrill.scenario.recording.periods import CrashPeriod, FaultPeriod
 from kubedrill.scenario.sampling import fault_effects
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system import live_line
@@ -76,7 +76,7 @@ def in_place(
                 )
             finally:
                 if not fault_effects.are_planned(faults):
-                    crash = Crash(
+                    crash = CrashPeriod(
                         period.start,
                         injected_at,
                         lab.now(),

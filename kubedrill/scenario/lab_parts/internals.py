@@ -79,6 +79,7 @@ class LabInternals:
         self.slow = slow
         self.has_verified = False
         self.only_measures = False
+        self.is_users_drill = False
         self.is_dns_moving = False
         self.expectations: list[Expectation] = []
         self.readings: list[DrillFigure] = []

@@ -29,7 +29,7 @@ class FaultPeriod:
         self._undone_at = undone_at
 
 
-class Crash(NamedTuple):
+class CrashPeriod(NamedTuple):
     """Faults of one block that no operator would plan.
 
     Args:

@@ -47,6 +47,7 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         for limit in watching.parse_limits()
     ]
     lab.probe_limits.short_grace = production_timers.find_short_grace(drill, lab)
+    lab.internal.is_users_drill = discovery.is_users(drill)
     try:
         _claim_control_plane(drill, lab)
         for service in watching.services:

@@ -27,7 +27,7 @@ from kubedrill.results.run import (
     RunSoftware,
     Sample,
 )
-from kubedrill.scenario import Scenario, discovery, rejudge
+from kubedrill.scenario import Scenario, rejudge
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output.narrator import Narrator
@@ -69,7 +69,7 @@ def build(
         reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
         for reason in reasons:
             lab.note(f"also: {reason}")
-    is_users = discovery.is_users(drill)
+    is_users = lab.internal.is_users_drill
     events = _read_events(lab, clock)
     if events is not None:  # the API responds
         caretaker.register_secrets(lab)

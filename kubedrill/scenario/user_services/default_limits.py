@@ -15,7 +15,7 @@ from kubedrill.judge.limits import DOWNTIME, IN_A_ROW, RECOVERY_TIME, RequestLim
 from kubedrill.kube import timers
 from kubedrill.probes import own_service
 from kubedrill.results.run import Window
-from kubedrill.scenario.recording.periods import Crash
+from kubedrill.scenario.recording.periods import CrashPeriod
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
@@ -60,12 +60,12 @@ def _require_limits(lab: Lab, probe: str) -> None:
             _require_crash_limits(lab, probe, crash, window)
 
 
-def _find_window(lab: Lab, crash: Crash) -> Window:
+def _find_window(lab: Lab, crash: CrashPeriod) -> Window:
     later_faults = [start for start, _ in lab.internal.windows() if start > crash.undo]
     return crash.start, min(later_faults, default=lab.now())
 
 
-def _is_on_purpose(lab: Lab, crash: Crash) -> bool:
+def _is_on_purpose(lab: Lab, crash: CrashPeriod) -> bool:
     witnesses = [name for name in _WITNESSES if name in lab.monitor.samples()]
     outages = [outage for name in witnesses for outage in lab.figures(name).windows]
     return crash.is_aimed_at_service or any(
@@ -73,7 +73,7 @@ def _is_on_purpose(lab: Lab, crash: Crash) -> bool:
     )
 
 
-def _require_crash_limits(lab: Lab, probe: str, crash: Crash, window: Window) -> None:
+def _require_crash_limits(lab: Lab, probe: str, crash: CrashPeriod, window: Window) -> None:
     cluster_timers = timers.read(lab.api, lab.cluster.spec.extra_args)
     seconds = cluster_timers.node_grace + cluster_timers.node_monitor + _CRASH_SECONDS
     if crash.hits_control_plane:  # the next controller manager starts the grace period anew

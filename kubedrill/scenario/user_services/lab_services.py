@@ -22,7 +22,7 @@ from kubedrill.probes.own_service import UserService
 from kubedrill.results.run import ProbeFigures, Requirement, Sample
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.probe_limits import HELLO_PROBES, ProbeLimits
-from kubedrill.scenario.recording.periods import Crash
+from kubedrill.scenario.recording.periods import CrashPeriod
 from kubedrill.scenario.recording.recorder import ServiceSelector
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
@@ -80,7 +80,7 @@ class Services:
         self._name_context = name_context
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = WatchedServices()
-        self.crashes: list[Crash] = []
+        self.crashes: list[CrashPeriod] = []
         self.must_be_hit = False
         self.untested_reasons: dict[str, str] = {}
         self.target = ""

@@ -18,10 +18,12 @@ _COMMON_WORDS = """
     api cluster default disabled enabled etcd kubedrill kubernetes localhost master node password
     postgres production secret worker
 
-    address bursts busy check client connection dns down edit fail failed failure fault finished
-    heal hit inconclusive interrupted kept known limit measured new no node-traffic nodes not ok
-    other others passed played read record request run running say service setting sourced suffers
-    undecided undo unknown unread up verify wait watch write
+    adapted added-nodes address binaries bursts busy check chosen client connection dns down edit
+    error fail failed failed-job failure fault file finished harm heal hit inconclusive interrupted
+    kept known limit load-balancer measured new no node-traffic nodes not object ok old-version
+    other others packages passed played plugin pod-traffic procedure read record request roles run
+    running say service setting sourced suffers timers undecided undo unknown unread unread-kubelets
+    untested up verify version wait watch write zones
 """
 COMMON_WORDS = frozenset(_COMMON_WORDS.split())
 

@@ -26,9 +26,10 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 README = (paths.repository() / "README.md").read_text()
-DRILLS = re.findall(
+EXAMPLES = re.findall(
     r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL
 )
+DRILLS = [code for code in EXAMPLES if "@scenario" in code]
 # The page's file publishes port 8080, which a user of this computer may have taken.
 HOST_PORT = 38082
 (_FILE,) = re.findall(r"```yaml\n(.*?)```", APPLICATION, flags=re.DOTALL)

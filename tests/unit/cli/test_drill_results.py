@@ -28,6 +28,7 @@ from pathlib import Path
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.scenario import pool, runner
 from kubedrill.terminal.console import Console
 
@@ -66,7 +67,7 @@ def run(drill, cluster, console, **_):
     verdict = "failed" if drill.name == "failing" else "passed"
     finished = runs.Run(drill.name, "", verdict, "why", "", 1, {}, "", "")
     Path(drill.name).mkdir(exist_ok=True)
-    runs.save(finished, Path(drill.name))
+    run_files.save(finished, Path(drill.name))
     if drill.name == "tidying":
         raise runner.InterruptedAfterReport(finished, Path(drill.name).absolute())
     return finished, Path(drill.name).absolute()

@@ -38,7 +38,7 @@ WORKERS, PLANES, BALANCER = (
 
 def test_slow_nodes_get_more_time_to_answer(world: World) -> None:
     world.seen = None
-    with pytest.raises(TimedOut, match=r"within 0\.2 s"):
+    with pytest.raises(TimedOut, match=r"after 0\.2 s"):
         lifecycle.wait_until_healthy(replace(world.cluster, slow=4), Console(), [], 0, within=0.05)
     assert set(world.api.timeouts) == {8}
 

@@ -54,7 +54,10 @@ class TestRefused:
         assert world.provider.events == [], "nor is it drained"
 
     def test_computers_of_an_external_etcd(self, world: World) -> None:
-        members = [cast(Node, SimpleNamespace(name=f"lab-etcd-{number}")) for number in (1, 2, 3)]
+        members = [
+            cast(Node, SimpleNamespace(name=f"lab-etcd-{number}", state=lambda: "running"))
+            for number in (1, 2, 3)
+        ]
         there = Cluster(ClusterSpec(control_planes=3, etcd="external"), members, 6443)
         with pytest.raises(InvalidSpec, match="keeps its size"):
             scaling.remove(world.provider, there, "etcd-2", Console())

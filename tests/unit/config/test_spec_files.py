@@ -206,10 +206,10 @@ def test_files_are_read_alike_in_any_locale(tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
     config.write_text("workers: 5  # 五个\n", encoding="utf-8")
     program = (
-        "import locale, pathlib, sys; from kubedrill import course\n"
+        "import locale, pathlib, sys; from kubedrill.course import syllabus\n"
         "from kubedrill.loading import spec_loader\n"
         "print(locale.getencoding(), spec_loader.load(pathlib.Path(sys.argv[1]), {}).workers, "
-        "len(course.lessons()) > 1)"
+        "len(syllabus.lessons()) > 1)"
     )
     env = {
         "LC_ALL": "C",

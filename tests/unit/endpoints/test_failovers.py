@@ -132,7 +132,7 @@ def test_a_blind_time_after_an_undo_widens_the_bounds() -> None:
 def test_a_slow_one_fails_with_its_cause(lab: Lab) -> None:
     run = play(lab, [(6, 38)])
     assert sentences.headline(run).startswith(
-        "FAILED: API reads kept failing for 32.0 s when the proxy"
+        'FAILED: API reads kept failing for 32.0 s in the period "when the proxy'
     )
     (cause,) = sentences.list_details(run)
     assert "10 failed checks, 3 s apart, take 30 s" in cause

@@ -208,6 +208,7 @@ class TestPaths:
         (project / "scenarios" / "mine.py").write_text(OWN_DRILL)
         requests = list_requests("""
             config: twin/
+            setting: [workers=2]
             drills:
               mine:
               maintenance: {runbook: ops/patch.sh}
@@ -385,7 +386,7 @@ class TestCombinations:
 
     def test_an_axis_overrides_the_version_of_a_twin(self, project: Path) -> None:
         SourceCluster().save(project / "twin")
-        planned = plan("config: twin\naxes: {kubernetes: [1.33, 1.34, 1.35]}\ndrills: {drain: }")
+        planned = plan("config: twin\naxes: {kubernetes: [1.33, 1.34, 1.35]}\ndrills: {hello: }")
         assert [job.cell["kubernetes"] for job in planned.jobs] == ["1.33", "1.34", "1.35"]
 
     def test_a_runbook_is_loaded_once_for_all_versions(self, loaded: list[Runbook]) -> None:
@@ -411,7 +412,7 @@ class TestCombinations:
 
     def test_a_failed_drill_does_not_stop_the_others(self, monkeypatch: pytest.MonkeyPatch) -> None:
         child = FakeChild(monkeypatch, drain=DrillOutcome("drain", "failed"))
-        assert run("drills: {drain: , hello: }") == 2
+        assert run("drills: {drain: , hello: }") == 1
         assert len(child.requests) == 2
 
     def test_ci_learns_the_jobs_and_builds(self, capsys: pytest.CaptureFixture[str]) -> None:

@@ -18,7 +18,6 @@ def test_labels_of_containers_networks_and_volumes() -> None:
         "CHECKPOINT": "kubedrill.checkpoint",
         "LOST": "kubedrill.lost",
         "HELPER_OF": "kubedrill.helps",
-        "HELPS": "kubedrill.helps",
         "IMAGES": "kubedrill.images",
     }
 

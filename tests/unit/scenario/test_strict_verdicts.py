@@ -17,7 +17,7 @@ from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.probes.own_service import parse_service_flag
 from kubedrill.results.run import FaultSpan, ProbeInfo, Sample
 from kubedrill.scenario.probe_limits import UserLimit
-from kubedrill.scenario.recording.periods import Crash
+from kubedrill.scenario.recording.periods import CrashPeriod
 from kubedrill.scenario.user_services import default_limits, production_timers
 
 CART = parse_service_flag("shop/cart:80/", "", (), "")
@@ -37,7 +37,7 @@ def crash(world: World, outage: tuple[float, float]) -> None:
     monitor.gaps = (outage,)
     world.clock.time = 40
     world.lab.internal.spans.append(FaultSpan("kill node", "worker-1", "", 5, 30))
-    world.lab.internal.services.crashes.append(Crash(5, 5, 30, False, False))
+    world.lab.internal.services.crashes.append(CrashPeriod(5, 5, 30, False, False))
 
 
 @pytest.mark.parametrize(("gaps", "missed"), [((), []), (((10, 10.1),), ["gap"])])

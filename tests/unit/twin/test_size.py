@@ -9,6 +9,7 @@ import yaml
 from planned_clusters import create_for, find_drill
 from source_cluster import SourceCluster
 
+from kubedrill.config import stored_settings
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube import scheduling
 from kubedrill.scenario import discovery
@@ -148,6 +149,7 @@ def test_one_control_plane_cannot_survive(source: SourceCluster, tmp_path: Path)
 )
 def test_a_kept_twin_of_0_10_knows_what_it_has_added(change: str, name: str) -> None:
     stored = {"controlPlanes": 3, "imported": {"like": "production", "changes": [change]}}
+    stored_settings.migrate(stored)
     assert list_additions(ClusterSpec.model_validate(stored)) == [name]
 
 
@@ -160,7 +162,10 @@ def test_each_drill_reads_a_twin_and_a_file_of_kubeadm(
     for drill in discovery.drills(discovery.built_in_directory()):
         settings = drill.read_settings(config, ())
         adapted = drill.for_config(config)
-        if not adapted.conflicts(settings) and "provider" not in drill.needs:
+        # This source's subnet has no room for a thousand nodes.
+        if not adapted.conflicts(settings) and drill.needs.keys().isdisjoint(
+            {"provider", "hollow"}
+        ):
             spec = adapted.within(settings).spec("lab")
             assert list_additions(spec) == [], drill.name
             assert is_twin or spec.zones == drill.needs.get("zones", 0)
