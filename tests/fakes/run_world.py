@@ -212,6 +212,8 @@ class FakeKube:
         return ()
 
     def items(self, path: str, **_query: str) -> list[dict[str, object]]:
+        if path == f"/api/v1/namespaces/{workload.NAMESPACE}/services":
+            return [{"metadata": {"name": "hello"}, "spec": {"clusterIP": "10.96.0.9"}}]
         return self.world.secrets if path == "/api/v1/secrets" else []
 
     def events(self) -> list[EventSnapshot]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from kubedrill.judge import windows
+from kubedrill.judge import causes, windows
 from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.judge.limits import DOWNTIME, IN_A_ROW, RECOVERY_TIME, RequestLimit
 from kubedrill.kube import timers
@@ -85,5 +85,21 @@ def _require_crash_limits(lab: Lab, probe: str, crash: CrashPeriod, window: Wind
     )
     when = "after the fault"
     outage = RequestLimit(DOWNTIME, _CRASH_SECONDS, window)
-    lab.probe_limits.require(probe, outage, when, in_a_row=IN_A_ROW)
+    if not _has_lost_only_lookups(lab, probe, window):
+        lab.probe_limits.require(probe, outage, when, in_a_row=IN_A_ROW)
     lab.probe_limits.require(probe, recovery, when)
+
+
+def _has_lost_only_lookups(lab: Lab, probe: str, window: Window) -> bool:
+    """Return whether a Service kept a living pod while DNS failed, too.
+
+    Each request needs several lookups. With a dead pod of CoreDNS hardly one gets through until
+    the node is NotReady, whatever the application does, so only its recovery is judged.
+    """
+    history = lab.monitor.recorder.read()
+    if DNS_PROBE not in lab.monitor.samples() or not any(
+        probe in pod.probes for pod in history.pods
+    ):
+        return False
+    had_no_pod = windows.overlap(causes.list_times_without_pod(probe, history), [window])
+    return not had_no_pod and bool(windows.overlap(lab.figures(DNS_PROBE).windows, [window]))

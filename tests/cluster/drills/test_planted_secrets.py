@@ -165,7 +165,7 @@ def test_a_night_that_fails(tmp_path: Path) -> None:
     }
     write_files(tmp_path / "project", files)
     result = run(tmp_path, "matrix", "--config=drills.yaml", "--run")
-    assert result.status == 1, result.output[-3000:]
+    assert result.status == 2, result.output[-3000:]
     night, runs = tmp_path / "results" / "out", tmp_path / "results" / "state"
     assert "ValueError: <secret>" in (night / "parts" / "all" / "part.json").read_text()
     journals = [file.read_text() for file in runs.rglob("journal.txt")]

@@ -209,7 +209,7 @@ def test_files_are_read_alike_in_any_locale(tmp_path: Path) -> None:
         "import locale, pathlib, sys; from kubedrill.course import syllabus\n"
         "from kubedrill.loading import spec_loader\n"
         "print(locale.getencoding(), spec_loader.load(pathlib.Path(sys.argv[1]), {}).workers, "
-        "len(syllabus.lessons()) > 1)"
+        "len(syllabus.load_lessons()) > 1)"
     )
     env = {
         "LC_ALL": "C",

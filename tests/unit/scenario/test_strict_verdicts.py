@@ -61,6 +61,14 @@ def test_a_crash_may_cost_five_seconds(
     assert list_missed(world) == missed
 
 
+def test_a_service_with_a_living_pod_is_not_failed_for_lost_lookups(world: World) -> None:
+    crash(world, (6, 20))
+    world.monitor.pod_probes = ["pod-dns"]
+    world.observe_pods(CART.probe_name, ["worker-2"])
+    default_limits.require(world.lab)
+    assert [(item.kind, item.state) for item in world.lab.requirements] == [(RECOVERY_TIME, "met")]
+
+
 def test_an_outage_on_purpose_has_no_limit(world: World) -> None:
     crash(world, (6, 32))
     world.monitor.probes = ["api-write"]
