@@ -69,9 +69,8 @@ def _measure_outage(figures: ProbeFigures, window: Window | None, fault: int) ->
         window: the time span to look at; None for the whole run.
         fault: the number of the fault, from 1; 0 for none.
     """
-    gaps = outages.list_gaps_in_period(figures, window)
+    gaps = outages.select_gaps(figures.gaps, window)
     longest = outages.measure_longest(gaps, fault)
-    # A gap without `bad` (failed) requests is only a pause in the sampling.
-    if any(gap.bad and figures.is_unfinished(gap.end) for gap in gaps):
+    if any(gap.has_failed_requests and figures.is_unfinished(gap.end) for gap in gaps):
         return replace(longest, value=math.inf, at_most=math.inf)
     return longest

@@ -14,7 +14,7 @@ from typing import Any
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
+from kubedrill.clusters.health import node_age, status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import questions, regressions, shop, steps, tools
 from kubedrill.course.belongings import Directory, ReservedObjects
@@ -32,6 +32,8 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.images.saved import loaded
 from kubedrill.kube.client import Kube
 from kubedrill.kube.namespaces import EXPECTED_IN_LABS
+from kubedrill.providers.base import KUBERNETES_ROLES
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.results.run import Gap
 from kubedrill.scenario import Scenario
 from kubedrill.system import formats, parallel, paths
@@ -277,6 +279,7 @@ def preparing(
         lab_name: the name of the only lab in `labs`, or the name that stands for an exam.
         stays_open: keep the exam open after an error, since its earlier tasks have earned points.
     """
+    node_age.require_current(cluster.spec.name, filter_by_role(cluster.nodes, *KUBERNETES_ROLES))
     for tool in _list_uncompiled_tools(cluster, labs):
         console.say(f"first time only: {tool} must be compiled, which takes about 3 minutes")
     name = cluster.spec.name

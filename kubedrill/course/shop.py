@@ -171,15 +171,8 @@ def find_outages(cluster: ClusterNodes, node: str, since: float, end: float) -> 
 
 
 def _read_samples(cluster: ClusterNodes, node: str, since: float) -> Sequence[Sample]:
-    """Return the customer's requests, with times in seconds after the timestamp `since`.
-
-    If the log file is missing, an older release began the lab, with a static pod as the customer.
-    """
+    """Return the customer's requests, with times in seconds after the timestamp `since`."""
     # The parser expects a container's log, so sed adds the prefix that each line would have there.
-    script = (
-        f"if [ -e {_LOG} ]; then "
-        f"systemctl is-active --quiet {_UNIT} && sed 's/^/- stdout F /' {_LOG}; "
-        f"else cat {in_pod.POD_LOGS_DIRECTORY}/{NAMESPACE}_{CUSTOMER}-*/*/*.log; fi"
-    )
+    script = f"systemctl is-active --quiet {_UNIT} && sed 's/^/- stdout F /' {_LOG}"
     log = cluster.node(node).run(["sh", "-c", script], show=False, timeout=60).stdout
     return in_pod.parse(log.splitlines(keepends=True), since).probes.get(_PROBE.name, ())

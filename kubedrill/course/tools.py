@@ -34,12 +34,6 @@ from kubedrill.terminal.console import Reporter
 IMAGE_BINARIES_GLOB = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
 # The node on which the learner works.
 LEARNER_NODE = "control-plane-1"
-# Nodes that an older kubedrill created lack the links to etcdctl, etcdutl and vim.
-_LINK_BASIC_TOOLS = f"""\
-for binary in {IMAGE_BINARIES_GLOB}/etcdctl {IMAGE_BINARIES_GLOB}/etcdutl /usr/bin/vim.tiny; do
-    name=$(basename "$binary" .tiny)
-    command -v "$name" || [ ! -e "$binary" ] || ln -s "$binary" "/usr/bin/$name"
-done"""
 # Builds an apt repository from the binaries in /srv/packages. $1 is their version. The loop packs
 # each binary as a .deb, and prints its entry for the index `Packages`. The last lines add the
 # repository to apt's sources, and make apt read only that source.
@@ -66,8 +60,6 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
 
     Return the faults that the caller must inject to deploy the tools that run in the cluster.
     """
-    for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES):
-        node.run(["sh", "-c", _LINK_BASIC_TOOLS], show=False)
     node_ssh.provide(cluster, console)
     faults: list[Fault] = []
     for tool in dict.fromkeys(tools):

@@ -59,6 +59,7 @@ class Doubt(StrEnum):
     EARLIER = "earlier"  # an outage from before went on
     UNFINISHED = "unfinished"  # the fault ended before a recovery was seen
     NOT_MEASURED = "not-measured"
+    NOT_HIT = "not-hit"  # the limit was met only because the fault missed the Service
     NO_ROOM = "no-room"
     UNWATCHED = "unwatched"
     STOPPING = "stopping"  # a pod had not ended yet
@@ -392,7 +393,7 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
     """Measure the longest outage. For a limit of 0, the bounds count failed requests instead."""
     gaps = observed.gaps
     figure = outages.measure_longest(gaps)
-    failed_count = sum(gap.bad for gap in gaps)  # `bad` is the number of a gap's failed requests
+    failed_count = outages.count_failed_in_gaps(gaps) or 0
     if not limit.allows_no_failure:
         proven_lengths = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
         figure = replace(figure, at_least=max(proven_lengths, default=0))
@@ -418,7 +419,7 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
     is_inside = any(
         start <= gap.start and gap.end <= end for start, end in sampling.random_failure_periods
     )
-    return is_inside and gap.bad < sampling.in_a_row
+    return is_inside and gap.bad is not None and gap.bad < sampling.in_a_row
 
 
 def _choose_outage_doubt(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:

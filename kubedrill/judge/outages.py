@@ -300,16 +300,14 @@ class _GapFinder:
         return max(0.0, until - since - watched)
 
 
-def list_gaps_in_period(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
-    """Return the gaps of a probe that count for the period `between`; see `select_gaps`.
-
-    Reports of older versions have no gaps, so these are derived from the plain outage windows.
-    """
-    derived_gaps = [
-        Gap(since=start, start=start, begun=start, end=end, shortest=end - start, bad=1)
-        for start, end in figures.windows
-    ]
-    return select_gaps(figures.gaps or derived_gaps, between)
+def count_failed_in_gaps(gaps: Iterable[Gap]) -> int | None:
+    """Return the number of failed requests in some gaps; None if one of them has no count."""
+    total = 0
+    for gap in gaps:
+        if gap.bad is None:
+            return None
+        total += gap.bad
+    return total
 
 
 def select_gaps(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:

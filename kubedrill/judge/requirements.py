@@ -50,8 +50,6 @@ EXPECTATION = "expectation"
 # The usual interval between two requests of a probe, in seconds. It is longer only if the host
 # cannot sustain that rate.
 USUAL_INTERVAL_SECONDS = 0.1
-# In stored runs: the excuse for a limit that was met only because the fault missed the Service.
-NOT_HIT_EXCUSE = "the drill hit none of its pods"
 
 
 def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any) -> Sampling:
@@ -126,11 +124,10 @@ def read_limit(requirement: Requirement) -> RequestLimit:
 def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
     """Return clauses on the failed requests, and on a longer gap in another part of the run."""
     failed = figures.bad
-    gaps = outages.list_gaps_in_period(figures, between)
-    # Reports of older versions do not say in which gap a request failed.
-    failed_in_part = sum(gap.bad for gap in gaps) if figures.gaps else failed
+    gaps = outages.select_gaps(figures.gaps, between)
+    failed_in_part = outages.count_failed_in_gaps(gaps)
     text = f"; {failed} of {figures.samples} requests failed" if failed else ""
-    if failed_in_part != failed:
+    if failed_in_part is not None and failed_in_part != failed:
         text = (
             f"; {several(failed_in_part, 'request')} failed then, "
             f"{failed} of {figures.samples} in the whole run"

@@ -95,18 +95,17 @@ def judge_history_again(
 def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Requirement:
     """Return the new requirement, with the old one's excuse if that excuse still applies."""
     doubt = old.found.get("doubt", "")
-    # Older versions let a busy host excuse one of the user's Services that refused
-    # connections. Load does not cause refusals, so drop that excuse.
-    has_old_excuse = not doubt and old.undecided == "busy"
+    # Load does not cause refusals. An excuse that names no doubt was never checked against them.
+    is_unchecked_excuse = not doubt and old.undecided == "busy"
     is_missed_by_service = new.state == "not met" and figures.lane.startswith(USER_PROBE_PREFIX)
-    if has_old_excuse and is_missed_by_service and _was_refused_too_long(old, figures):
+    if is_unchecked_excuse and is_missed_by_service and _was_refused_too_long(old, figures):
         return new
     # If the old doubt was about the samples, and the new rules can decide, the doubt is obsolete.
     # The excuse that the fault missed the Service always stays.
     was_about_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES)
     is_obsolete = was_about_samples and new.state != "undecided"
     still_applies = bool(old.excuse) and not new.ok and not is_obsolete
-    if old.excuse == rules.NOT_HIT_EXCUSE or still_applies:
+    if doubt == Doubt.NOT_HIT or still_applies:
         if doubt:
             new = replace(new, found={**new.found, "doubt": doubt})
         return rules.mark_undecided(new, old.excuse, old.undecided)
@@ -116,7 +115,7 @@ def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Re
 def _was_refused_too_long(requirement: Requirement, figures: ProbeFigures) -> bool:
     """Return whether connections were refused in an outage that exceeds the limit."""
     limit = rules.read_limit(requirement)
-    for gap in outages.list_gaps_in_period(figures, limit.window):
+    for gap in outages.select_gaps(figures.gaps, limit.window):
         is_refused = any(gap.start <= end and start <= gap.end for start, end in figures.refused)
         if is_refused and gap.has_failed_requests and gap.measured > limit.at_most:
             return True

@@ -298,8 +298,8 @@ class PodLife:
         ready: the times in which Services sent it requests.
         stopping: from its deletion until it was gone; None if it was not deleted.
         is_gone: False if it was still stopping at the end of the run.
-        pre_stop: the longest preStop sleep. Only older saved runs have it, instead of `sleeps`.
-        sleeps: by container, the seconds that its preStop hook sleeps, as far as is known.
+        sleeps: by container, the seconds that its preStop hook sleeps, as far as is known. The
+            name '' stands for an unknown container.
         grace: its terminationGracePeriodSeconds.
         ends: its containers that were killed or crashed.
     """
@@ -310,7 +310,6 @@ class PodLife:
     ready: tuple[Window, ...] = ()
     stopping: Window | None = None
     is_gone: bool = True
-    pre_stop: float | None = None
     grace: float = 30
     ends: tuple[ContainerEnd, ...] = ()
     sleeps: Mapping[str, float] = field(default_factory=dict)
@@ -330,11 +329,11 @@ class Conditions:
         nodes_down: by row, the time spans in which all nodes with its pods were down during a
             drill.
         kept_connections: False in a stored run whose probe could not keep a connection alive.
-        interval: seconds between two requests that the user wanted; 0 in older runs.
+        interval: seconds between two requests that the user wanted; 0 if unknown.
         unwatched: the times in which changes of pods went unseen.
         throttled: like `waits`, but with the seconds in which a CPU limit throttled the nodes.
         saved_grace: how much sooner than in production a dead node is NotReady. None if the user
-            set no limit, and in older runs, whose limits were judged by the cluster's timers.
+            set no limit, or the limits are judged by the cluster's timers.
     """
 
     slowdown: float = 1

@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kubedrill.judge import recoveries
 from kubedrill.report import junit
 from kubedrill.report.index import index
 from kubedrill.report.page import render
@@ -33,9 +32,6 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
         folder: the run's own directory; created if it is missing.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    # Runs saved by older versions have no recovery times, so compute them from the samples.
-    if not any(figures.recoveries for figures in run.figures):
-        run = recoveries.add_to_run(run, samples)
     run, samples, context = SECRETS.in_data((run, samples, stored.read(run, folder)))
     (folder / "junit.xml").write_bytes(junit.xml(run))
     page = folder / "index.html"

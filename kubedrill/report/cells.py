@@ -56,7 +56,7 @@ class CellTable:
         return cls(events, rows)
 
     def request(self, name: str) -> str:
-        """Return what a row sends; '' for a check, and in reports of older versions."""
+        """Return what a row sends; '' for a check, or if that was not recorded."""
         row = dict(self.rows)[name]
         return next((cell.request for cell in row if cell), "")
 

@@ -125,9 +125,6 @@ def _describe_one_recovery(recovery: Recovery) -> str:
 
 def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
     """Yield the start, end and duration of each outage, or possible outage, as text."""
-    if not figures.gaps:  # reports of older versions have no bounds
-        for start, end in figures.windows:
-            yield moment(start), moment(end), seconds(end - start)
     for gap in figures.gaps:
         has_skipped_requests = bool(gap.silent)
         if gap.has_failed_requests and figures.is_unfinished(gap.end):

@@ -75,7 +75,7 @@ class Record:
         figures: seconds, keyed by what was measured. The key 'took' is the run's duration.
         busy: the share (0 to 1) of CPU time in which the host was not idle.
         stolen: the share of CPU time that the hypervisor took.
-        judged: the figures on which the drill sets limits; None in records of older versions.
+        judged: the figures on which the drill sets limits; None if all count, as in a bring-up.
     """
 
     at: Annotated[str, Field(pattern=r"^[0-9]{4}-[0-9]{2}-[0-9]{2}")]

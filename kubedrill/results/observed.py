@@ -77,7 +77,7 @@ def save(history: ClusterHistory, directory: Path) -> None:
 
 
 def load(directory: Path) -> ClusterHistory:
-    """Return the history of a run. It is empty if the run has none, as in older versions."""
+    """Return the history of a run. It is empty if the run has none."""
     try:
         return TypeAdapter(ClusterHistory).validate_json((directory / FILE).read_bytes())
     except (OSError, ValueError):

@@ -112,6 +112,10 @@ def upgrade_evidence(saved: dict[str, Any]) -> None:
     for run in saved.get("later_runs", ()):
         run.setdefault("by_cells", is_decided_by_cells(run))
         run["cells"] = list(map(upgrade_cell, run["cells"]))
+    for pod in saved["played"].get("pods", ()):
+        longest_sleep = pod.pop("pre_stop", None)
+        if longest_sleep and not pod.get("sleeps"):
+            pod["sleeps"] = {"": longest_sleep}
     for event in saved["played"]["events"]:
         # 'setback' is the kind of an event's problem, such as 'blocked'. 'problem' is its sentence.
         if "setback" not in event:

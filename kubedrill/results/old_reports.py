@@ -1,7 +1,7 @@
 """Migrate report.json and the samples of a run, when they are loaded.
 
-In format 1, keys were added over time, and some values are only in sentences. Format 2 has them
-all. The words of a report are never changed, since they hold the user's names.
+In format 1, keys were added over time, and some values are only in sentences. Format 2 may lack
+gaps and bounds. The words of a report are never changed, since they hold the user's names.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from kubedrill.results import old_rehearsals, old_requirements
 from kubedrill.results.run import Sample
 from kubedrill.system import formats
 
-FORMAT = 2
+FORMAT = 3
 # Matches the reason that versions up to 0.1 gave for probes with few or late samples. The current
 # rules widen the bounds of outages instead.
 _SAMPLING_REASON = re.compile(
@@ -24,13 +24,21 @@ _SAMPLING_REASON = re.compile(
 _BUSY_EXCUSE_END = "too busy for a verdict on this"
 # The detail of samples that were saved while the sending pod's node was down, without any request.
 _INVENTED_FAILURE = "the pod's own node is down"
+# The excuse for a limit that was met only because the fault missed the Service.
+_NOT_HIT_EXCUSE = "the drill hit none of its pods"
 _HTTP_ERROR = re.compile(r"answered\s(\d+)")
 
 
 def migrate(report: dict[str, Any]) -> None:
     """Bring a parsed report to the current format, in place, and remove its number."""
-    if formats.pop_number(report, "the report", newest=FORMAT) == FORMAT:
-        return
+    number = formats.pop_number(report, "the report", newest=FORMAT)
+    if number < 2:
+        _migrate_to_format_2(report)
+    if number < 3:
+        _migrate_to_format_3(report)
+
+
+def _migrate_to_format_2(report: dict[str, Any]) -> None:
     for key in ("cells", "with_fixes"):
         if key in report:
             report[key] = list(map(old_rehearsals.upgrade_cell, report[key]))
@@ -49,6 +57,25 @@ def migrate(report: dict[str, Any]) -> None:
     if report["verdict"] == "inconclusive" and not report.get("cause"):
         has_broken_off = reason == report.get("ended")
         report["cause"] = "other" if has_broken_off else _move_excuses(reason, report)
+
+
+def _migrate_to_format_3(report: dict[str, Any]) -> None:
+    for figures in report.get("figures", ()):
+        if not figures.get("gaps"):
+            figures["gaps"] = [_build_uncounted_gap(*window) for window in figures["windows"]]
+    for failover in report.get("failovers", ()):
+        if not failover.get("at_least"):  # no bounds were measured, so these exclude nothing
+            failover["at_least"] = [0.0] * len(failover["recoveries"])
+            failover["at_most"] = [None] * len(failover["recoveries"])
+    for requirement in report.get("requirements", ()):
+        if requirement.get("excuse") == _NOT_HIT_EXCUSE:
+            requirement.setdefault("found", {})["doubt"] = "not-hit"
+
+
+def _build_uncounted_gap(start: float, end: float) -> dict[str, float | None]:
+    """Return the gap of an outage of which only the start and the end were stored."""
+    times = {"since": start, "start": start, "begun": start, "end": end}
+    return {**times, "shortest": end - start, "bad": None}
 
 
 def migrate_samples(samples: Iterable[Sample]) -> Iterator[Sample]:

@@ -276,6 +276,7 @@ class Gap:
         shortest: seconds that the outage lasted at least.
         silent: seconds of the gap in which a request was due and none was sent.
         bad: number of requests without a good answer; 0 if only missing requests suggest an outage.
+            None if requests failed, but were not counted.
     """
 
     since: float
@@ -284,7 +285,7 @@ class Gap:
     end: float
     shortest: float
     silent: float = 0.0
-    bad: int = 0
+    bad: int | None = 0
 
     @property
     def measured(self) -> float:
@@ -299,7 +300,7 @@ class Gap:
     @property
     def has_failed_requests(self) -> bool:
         """Whether an outage was seen. If not, it is only possible, since requests were missing."""
-        return self.bad > 0
+        return self.bad != 0
 
 
 @dataclass(frozen=True)
@@ -312,8 +313,7 @@ class Recovery:
         fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
         start: when that event began. The requests from `start` to `end` are considered.
         samples: the number of those requests, of which `failed` failed.
-        stray: 1 if one failed request was an isolated timeout that is not counted as part of the
-            recovery. Older versions ignored more than one.
+        stray: the number of isolated timeouts that are not counted as part of the recovery.
         first: seconds until the first failed request.
         seconds: until requests stopped failing; None if they had not stopped by `end`.
         at_least: the lower bound of `seconds`.
@@ -346,8 +346,6 @@ class Recovery:
 class ProbeFigures:
     """Figures that follow from the samples of a probe.
 
-    Older reports lack the p99, and the fields from `gaps` on.
-
     Args:
         lane: the name of the probe.
         windows: the times in which nothing succeeded. `downtime` is their sum.
@@ -356,7 +354,7 @@ class ProbeFigures:
         stalled: the longest time in which the sampler sent no request although one was due.
         overhead: share of one core that the sampler used, 0 to 1.
         refused: the times in which connections were refused, without a response in between.
-        until: when sampling ended.
+        until: when sampling ended; None if that was not recorded.
         first_bad: when the first failed request was sent, and why it failed.
         recoveries: one after each fault and each undo, in order.
     """
@@ -426,14 +424,14 @@ class Cell:
             failed.
         kind: what the row measures (`RowKind` of a rehearsal), or 'check'.
         limits: by kind (cell_sentences.py), as they were before a baseline relaxed them.
-        failures: by kind (failures.py), how often requests and containers failed. Empty in older
-            reports.
+        failures: by kind (failures.py), how often requests and containers failed. Empty if none
+            failed, or the kinds were not recorded.
         problem: the kind of reason why a check failed.
         causes: the `notes` that may explain the failures.
         warnings: the `notes` about containers that failed without failing the cell.
         doubt: why the cell is undecided.
-        recovery: the longest time from a fault until requests stopped failing; None in older
-            reports.
+        recovery: the longest time from a fault until requests stopped failing; None if it was not
+            measured.
         first_failure: the time from that fault to the first failed request.
         has_recovered: False if requests were still failing after `recovery` seconds.
         harms: each object that made a check fail, with what happened to it.
@@ -488,7 +486,7 @@ class Failover:
         recoveries: seconds, for each of `failovers.PROBES`; None if that probe did not recover.
         causes: the endpoint's settings that explain a missed limit.
         is_return: whether this is the recovery from the undo.
-        at_least: with `at_most`, the bounds of `recoveries`. Empty in reports of older versions.
+        at_least: with `at_most`, the bounds of `recoveries`.
     """
 
     title: str
@@ -580,8 +578,7 @@ class RunSoftware:
 
     Args:
         version: of kubedrill, with its commit if that is known.
-        parts: the software components of the nodes. Empty if an older release made the cluster or
-            the report.
+        parts: the software components of the nodes. Empty if they are unknown.
         plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
             among the `parts`.
     """

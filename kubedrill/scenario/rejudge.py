@@ -25,8 +25,7 @@ from kubedrill.results import linearizability, porcupine, run_files
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, Restored, Run, Sample, Window
 
-# The name of the file with the host's CPU load during a run. Runs of commit b2230a5d and older lack
-# it.
+# The name of the file with the host's CPU load during a run.
 LOAD_FILE = "load.json"
 
 
@@ -135,7 +134,6 @@ def _recalculate_figures(
     new_figures = {}
     for name in samples:
         old_figures = saved_figures.get(name)
-        # Reports of older versions do not say when sampling ended.
         end_of_sampling = last_response
         if old_figures is not None and old_figures.until is not None:
             end_of_sampling = old_figures.until

@@ -1,4 +1,4 @@
-"""Refuse nodes that are too old for drills. Their cluster still starts, restores and goes down."""
+"""Refuse nodes that are too old for drills and labs. They still start, restore and go down."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def require_current(cluster_name: str, nodes: Sequence[Node]) -> None:
     parallel.each(examine, nodes)
     if old_nodes:
         raise KubedrillError(
-            f"the nodes of {cluster_name} are too old for drills; create the cluster again",
+            f"the nodes of {cluster_name} are too old for this; create the cluster again",
             evidence=[f"a kubedrill before 0.9.0 built {', '.join(sorted(old_nodes))}"],
             todo=[
                 "create another cluster, and name it with --name: invoke up --name OTHER",

@@ -69,11 +69,10 @@ def with_recoveries(failover: Failover, figures: Sequence[Measurement]) -> Failo
 
 
 def read_recoveries(failover: Failover) -> dict[str, Measurement]:
-    """Return a failover's recoveries by the titles of PROBES. Older reports have no bounds."""
+    """Return a failover's recoveries by the titles of PROBES."""
     values = [from_stored(seconds) for seconds in failover.recoveries]
-    lower_bounds = failover.at_least or values
-    upper_bounds = [from_stored(seconds) for seconds in failover.at_most] or values
-    figures = map(Measurement, values, lower_bounds, upper_bounds)
+    upper_bounds = [from_stored(seconds) for seconds in failover.at_most]
+    figures = map(Measurement, values, failover.at_least, upper_bounds)
     return dict(zip(PROBES.values(), figures, strict=True))
 
 

@@ -188,7 +188,7 @@ def _describe_allowed(cell: Cell) -> str:
     kind = find_main_limit(cell)
     if cell.kind == CHECK or cell.missed in ((CONTAINERS,), (CONTROLLER,)):
         return ""
-    if not kind or cell.state == "no limit":  # some older reports store no limits
+    if not kind or cell.state == "no limit":
         return "" if cell.state in ("failed", "undecided") else " (no limit was set)"
     limit = describe_briefly(kind, cell.limits[kind])
     is_harm_a_count = not find_outage_seconds(cell)

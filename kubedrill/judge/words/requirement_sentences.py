@@ -160,7 +160,7 @@ def list_outages(run: Run, item: Requirement) -> list[Gap]:
     figures = find_figures(run, item)
     if not figures:
         return []
-    gaps = outages.list_gaps_in_period(figures, item.rule.get("between"))
+    gaps = outages.select_gaps(figures.gaps, item.rule.get("between"))
     return [gap for gap in gaps if gap.has_failed_requests]
 
 
@@ -195,8 +195,8 @@ def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tu
     length = _describe_length(figures, longest.start, longest.end, item.rule.get("at_most"))
     sentence = f"{subject_was} {length}{describe_period(item)} (allowed: {describe_allowed(item)})"
     sentence += describe_lasting(list_fault_recoveries(figures, between), longest.measured)
-    if between and figures.gaps:
-        failed = sum(gap.bad for gap in gaps)
+    failed = outages.count_failed_in_gaps(gaps)
+    if between and failed is not None:
         return sentence, f"; {several(failed, 'request')} failed then"
     return sentence, f"; {_describe_failed(figures)}"
 
@@ -251,7 +251,7 @@ def list_fault_recoveries(figures: ProbeFigures, between: Sequence[float] | None
 
 
 def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = None) -> str:
-    """Return the longest recovery of a probe in few words; '' if an older version measured none."""
+    """Return the longest recovery of a probe in few words; '' if none was measured."""
     from_faults = list_fault_recoveries(figures, between)
     worst = recoveries.find_longest(from_faults)
     if worst is None:

@@ -209,5 +209,5 @@ def take_in(name: str) -> tuple[str, ...]:
 
 
 def _socket_command(commands: str) -> tuple[str, ...]:
-    # A load balancer that an older kubedrill created has no admin socket. Skip the command then.
+    # Until HAProxy has started, it has no admin socket. Skip the command then.
     return ("sh", "-c", f"[ -S {SOCKET} ] || exit 0; echo '{commands}' | socat -t 5 - {SOCKET}")

@@ -280,7 +280,7 @@ class FailedRequests:
     def _list_containers_after_sigterm(self, failed: Sample) -> tuple[str, ...]:
         """Return the names of the containers that had received SIGTERM when a request failed.
 
-        Older saved runs do not record container names. The name is then ''.
+        The name of an unknown container is ''.
         """
         names = set()
         for pod in self._pods:
@@ -290,7 +290,7 @@ class FailedRequests:
             if failed.start - self._report_delay > gone_at + WATCH_LAG_SECONDS:
                 continue
             # A container gets SIGTERM when its preStop hook has slept.
-            sleeps = pod.sleeps or {"": pod.pre_stop or 0}
+            sleeps = pod.sleeps or {"": 0}
             for name, sleep in sleeps.items():
                 if deleted_at + sleep - WATCH_LAG_SECONDS / 2 <= failed.end:
                     names.add(name)
@@ -310,7 +310,7 @@ class FailedRequests:
 
     def _read_moments(self, burst: Sequence[Sample]) -> Moment:
         """Return what the row's pods were doing during a burst of failed requests."""
-        if not self._pods:  # older runs have no record of pods
+        if not self._pods:
             return _ANY_MOMENT
         first = burst[0]
         last = burst[-1]
@@ -389,7 +389,7 @@ class FailedRequests:
         for sentence, signalled in signalled_by_sentence.items():
             names = " or ".join(signalled)
             program = f"container {names}" if names else "program"
-            still_running = sorted(all_containers - set(signalled))
+            still_running = sorted(all_containers - {"", *signalled})
             time = "for some seconds after the pod is deleted"
             if still_running:
                 time = f"for as long as {' and '.join(still_running)} may call it"

@@ -79,8 +79,7 @@ def judges_failures(limits: Mapping[str, float]) -> bool:
 def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None:
     """Return the same cell of the baseline, if it has missed a limit for certain."""
     for cell in limits.baseline:
-        # Check the state, not `missed`: reports of an older kubedrill (e010544) list undecided
-        # limits there.
+        # Check the state, since an undecided cell can have `missed` limits, too.
         if (cell.service, cell.event) == (row, event.name) and cell.state in ("failed", "known"):
             return cell
     return None
@@ -104,14 +103,15 @@ def excuses_check(baseline_cell: Cell | None, check: Cell) -> bool:
     # A release that has destroyed data is excused only for the very same objects.
     if check.problem == "harmed":
         return is_covered and bool(check.harms)
-    return is_covered or not baseline_cell.harms  # older reports name no objects of other problems
+    # A cell that names no object stands for its problem as a whole.
+    return is_covered or not baseline_cell.harms
 
 
 def has_failed_alike(baseline_cell: Cell, row: TableRow, kinds: Collection[str]) -> bool:
     """Return whether the baseline's cell already had all these kinds of failed requests."""
-    # Older reports count the failed requests, but do not record their kinds.
-    if not baseline_cell.failures:
-        return bool(baseline_cell.failed) or not kinds
+    has_unknown_kinds = baseline_cell.failed > 0 and not baseline_cell.failures
+    if has_unknown_kinds:
+        return True
     known_failures = set(baseline_cell.failures)
     interchangeable = {*_GONE_POD_FAILURES, *_GONE_POD_FAILURES_BY_ROW.get(row.kind, ())}
     if known_failures & interchangeable:
@@ -158,6 +158,5 @@ def _widen_recovery(baseline_cell: Cell, wanted: float) -> float:
         return NO_RECOVERY_NEEDED
     if DOWNTIME not in baseline_cell.missed:
         return wanted
-    # Reports of an older kubedrill (e010544), which have no `limits`, show a missing recovery only
-    # as downtime.
+    # If the cell's limits are unknown, its downtime may have been a missing recovery.
     return wanted + _CRASH_MARGIN if baseline_cell.limits else NO_RECOVERY_NEEDED

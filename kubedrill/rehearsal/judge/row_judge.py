@@ -145,7 +145,7 @@ class RowJudge:
         """Describe the conditions under which a series was measured, for `judge_limit`."""
         others = [other for other in self.measured.series if other is not series]
         window_start, window_end = span.window
-        wanted_interval = self._conditions.interval  # 0 in older runs, which did not record it
+        wanted_interval = self._conditions.interval  # 0 if unknown
         sends_under_half_as_often = 0 < 2 * wanted_interval < series.probe.interval
         return judge.Sampling(
             series.probe,

@@ -134,7 +134,7 @@ def _build_duration_row(run: Run, requirement: Requirement, figures: ProbeFigure
         )
     else:
         quantity = _OUTAGE
-        gaps = outages.list_gaps_in_period(figures, requirement.rule.get("between"))
+        gaps = outages.select_gaps(figures.gaps, requirement.rule.get("between"))
         figure = outages.measure_longest(gaps)
         seconds = words.find_outage_seconds(run, requirement)
         longest_gaps = [gap for gap in gaps if gap.has_failed_requests and gap.measured == seconds]

@@ -72,7 +72,7 @@ def list_intended(run: Run) -> list[IntendedOutage]:
 def measure_side_effect(run: Run, figures: ProbeFigures, outage: IntendedOutage) -> float:
     """Return the seconds of another probe's longest outage that began with the same faults."""
     gaps = [gap for gap in figures.gaps if _list_faults_at_start(run, gap) == outage.faults]
-    return max((gap.measured for gap in gaps if gap.bad), default=0.0)
+    return max((gap.measured for gap in gaps if gap.has_failed_requests), default=0.0)
 
 
 def list_expected_downtimes(run: Run, probe: str) -> list[Window]:

@@ -257,7 +257,7 @@ class RunbookCheck:
     def _record_long_outages(self, probe: str, at_most: float) -> None:
         """Record each outage of a probe that was longer than `at_most` seconds as a harm."""
         for outage in self._lab.figures(probe).gaps:
-            has_failed_requests = outage.bad > 0
+            has_failed_requests = outage.has_failed_requests
             if has_failed_requests and outage.longest > at_most:
                 earliest_start = outage.since
                 latest_start = outage.begun

@@ -29,8 +29,6 @@ from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
 from kubedrill.scenario.user_services.watched import WatchedServices
 from kubedrill.system import live_line
 
-# The probe program of older images logs this error when it is given a service of the user's.
-_OLD_PROBE_ERROR = "is neither http nor dns"
 # Seconds in which the probe in a pod must send its first requests.
 _FIRST_REQUESTS_TIMEOUT = 30
 # Seconds for which all requests must fail before a Service counts as silent: a policy may admit a
@@ -356,15 +354,6 @@ class Services:
     def _find_silent_probes(self, services: Sequence[UserService]) -> dict[str, list[Sample]]:
         """Return the samples of each of these Services' probes that has had no success yet."""
         pods = self._lab.monitor.read_pod_samples()
-        for pod in pods:
-            if any(_OLD_PROBE_ERROR in line for line in pod.noise):
-                raise KubedrillError(
-                    "the probe in the cluster's image is too old to probe your services",
-                    todo=[
-                        "write the new image: invoke build --image probe.tar",
-                        ClusterHint("then load it: invoke load probe.tar"),
-                    ],
-                )
         silent_probes = {}
         for service in services:
             samples: list[Sample] = []

@@ -133,10 +133,11 @@ def test_each_run_is_a_dot_with_a_link_and_names_stay_text(tmp_path: Path) -> No
 
 
 def test_figures_keep_their_names_whichever_faults_an_endpoint_can_suffer() -> None:
-    back = Failover("it comes back", "", (0, 0, 2), is_return=True)
+    back = Failover("it comes back", "", (0, 0, 2), (), True, (0, 0, 2), (0, 0, 2))
+    dies = Failover("the proxy dies", "", (None, 1, 1), at_least=(9, 1, 1), at_most=(None, 1, 1))
     run = replace(
         Run("drill", "", "failed", "", "", 1, {}, "", ""),
-        endpoint=EndpointRecord(failovers=(Failover("the proxy dies", "", (None, 1, 1)), back)),
+        endpoint=EndpointRecord(failovers=(dies, back)),
         recorded=DrillRecord(readings=(DrillFigure("slow", "new leaders", 1),)),
     )
     figures = attempts.list_figures(run)

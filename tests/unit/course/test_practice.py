@@ -97,6 +97,13 @@ def test_the_cause_stays_unnamed(world: World) -> None:
     assert not re.search("cordon", f"{entry.fault} {entry.means}")
 
 
+def test_no_lab_begins_on_old_nodes(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(FakeNode, "run", lambda *_, **__: NO)
+    with pytest.raises(KubedrillError, match="too old"):
+        practice.begin(world.cluster, REPAIR)
+    assert practice.load_progress(world.cluster.spec.name) is None
+
+
 def test_what_is_kept(tmp_path: object) -> None:
     assert practice.load_progress("lab") is None
     practice.save_progress("lab", LabProgress("no-room", 100.0, hints=1))

@@ -115,9 +115,9 @@ def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: P
     content = json.loads(file.read_text())
     for failover in content["failovers"]:
         del failover["at_least"], failover["at_most"]
-    file.write_text(json.dumps(content))
+    file.write_text(json.dumps(content | {"format": 2}))
     old = failovers.read_recoveries(run_files.load(tmp_path).endpoint.failovers[0])["watches"]
-    assert old.value == figure.value
+    assert (old.at_least, old.value, old.at_most) == (0, figure.value, float("inf"))
 
 
 def test_a_blind_time_after_an_undo_widens_the_bounds() -> None:

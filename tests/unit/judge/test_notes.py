@@ -13,7 +13,7 @@ from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.report import figures
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Run
+from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Requirement, Run
 from kubedrill.results.run_files import load, save
 
 TOLD = "17 of 60, longest outage 2.50 s"
@@ -36,7 +36,11 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
             "a machine",
         ),
         lanes=(ProbeInfo(lane, "The title", 0.1, "service", "new"),),
-        figures=(ProbeFigures(lane, 60, 0, 17, 2.5, 2.5, ((1, 3.5),)),),
+        figures=(
+            ProbeFigures(
+                lane, 60, 0, 17, 2.5, 2.5, ((1, 3.5),), gaps=(Gap(1, 1, 1, 3.5, 2.5, bad=17),)
+            ),
+        ),
         requirements=(limit,) if limited else (),
     )
 

@@ -12,7 +12,6 @@ import pytest
 from drill_limits import require
 from rehearsed import requests, waiting
 
-from kubedrill import report
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.limits import DOWNTIME, RECOVERY_TIME, RequestLimit
@@ -316,9 +315,7 @@ def test_an_old_run_gets_it_from_its_samples_and_keeps_its_verdict(tmp_path: Pat
     directory = shutil.copytree(
         repository() / "tests" / "data" / "old_runs" / "late", tmp_path / "run"
     )
-    run, samples = rejudge.read(directory)
-    page = report.write(run, samples, directory).read_text()
-    assert "After F1 at" in page
-    assert sentences.headline(run).startswith("INCONCLUSIVE")
-    rejudge.rejudge(directory)
+    saved, _ = rejudge.rejudge(directory)
+    assert "After F1 at" in (directory / "index.html").read_text()
+    assert sentences.headline(saved).startswith("INCONCLUSIVE")
     assert json.loads((directory / "report.json").read_text())["figures"][0]["recoveries"]

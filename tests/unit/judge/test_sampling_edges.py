@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.recoveries import Period
-from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Sample
+from kubedrill.results.run import Gap, ProbeInfo, Sample
 
 WEB = ProbeInfo("own-web", "web", 1, "service", "new")
 FAULT = Period(10, 60, in_place=10, fault=2)
@@ -41,10 +41,8 @@ def test_a_request_is_skipped_for_each_interval_of_a_pause_but_a_short_last_one(
     assert outages.list_skipped(samples, (0, until), 1, until) == skipped
 
 
-def test_an_outage_of_an_old_report_is_exact() -> None:
-    figures = ProbeFigures("own-web", 60, 3, 0, 3, 3, ((10, 13),))
-    gaps = outages.list_gaps_in_period(figures, None)
-    assert gaps == (Gap(since=10, start=10, begun=10, end=13, shortest=3, bad=1),)
+def test_the_longest_outage_names_its_fault() -> None:
+    gaps = (Gap(since=10, start=10, begun=10, end=13, shortest=3, bad=1),)
     assert [outages.measure_longest(gaps).fault, outages.measure_longest(gaps, 2).fault] == [0, 2]
 
 

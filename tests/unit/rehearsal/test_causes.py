@@ -15,7 +15,7 @@ from kubedrill.rehearsal.evidence import ContainerEnd, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes
 
 # The new pod is ready after 15 s. The old one is deleted then, and gets SIGTERM 10 s later.
-OLD = PodLife("shop/old", "worker-1", (CART,), ((0, 15),), (15, 28), pre_stop=10)
+OLD = PodLife("shop/old", "worker-1", (CART,), ((0, 15),), (15, 28), sleeps={"": 10})
 NEW = PodLife("shop/new", "worker-2", (CART,), ((15, 60),))
 LATE = replace(NEW, ready=((40, 60),))
 
@@ -64,7 +64,7 @@ def test_without_a_finding_the_timing_may_tell(
 
 
 def test_timing_that_leaves_two_explanations_gives_none() -> None:
-    pods = [replace(OLD, pre_stop=None), NEW]
+    pods = [replace(OLD, sleeps={}), NEW]
     found = cell(requests(range(150, 155)), "drain", pods=pods, application=manifests())
     assert found.causes == (causes.UNKNOWN_CAUSE,)
 
@@ -120,7 +120,7 @@ def test_a_worker_gets_the_findings_that_its_client_supports(
         replace(sample, end=sample.start + 0.1)
         for sample in requests(range(160, 200), failure=failure)
     ]
-    pods = [replace(OLD, pre_stop=None), new]
+    pods = [replace(OLD, sleeps={}), new]
     found = cell(samples, "rollout", pods=pods, application=manifests(worker), kind=RowKind.CLIENT)
     assert found.rules == rules
     assert ("did not finish" in str(found.causes)) == (failure == failures.TIMEOUT)
@@ -131,7 +131,7 @@ def test_of_two_causes_of_lost_work_that_of_the_manifest_comes_first(has_probe: 
     probe = {"readinessProbe": {"exec": {"command": ["true"]}}} if has_probe else {}
     worker = manifests(deployment(2, containers=[{**BARE, **probe}]))
     samples = requests([155], failure=failures.OPERATION)
-    pods = [replace(OLD, pre_stop=None), NEW]
+    pods = [replace(OLD, sleeps={}), NEW]
     first, *others = cell(
         samples, "rollout", pods=pods, application=worker, kind=RowKind.CLIENT
     ).causes

@@ -237,10 +237,12 @@ def test_gaps_have_their_bounds_and_requirements_their_state() -> None:
     assert "longest outage 2.80 s, but it may have been 4.10 s" in text
 
 
-def test_figures_of_older_versions_have_no_bounds() -> None:
+def test_figures_of_older_versions_have_no_bounds(tmp_path: Path) -> None:
     run, samples = report_demo.failover()
     old = tuple(replace(one, gaps=(), until=None) for one in run.figures)
-    text = page(replace(run, figures=old), samples).text
+    file = run_files.save(replace(run, figures=old), tmp_path)
+    file.write_text(json.dumps(json.loads(file.read_text()) | {"format": 2}))
+    text = page(run_files.load(tmp_path), samples).text
     assert "42.4 s to 44.8 s: 2.40 s" in text
     assert "at most 2.51 s" not in text
 

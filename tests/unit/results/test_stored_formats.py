@@ -98,7 +98,7 @@ def test_a_run(stored: Path, name: str) -> None:
     assert run.verdict.upper() in report.render(run, samples).upper()
 
     new = read_json(run_files.save(run, directory))
-    assert (new["schema"], new["format"]) == (1, 2)
+    assert (new["schema"], new["format"]) == (1, 3)
     assert contains(new, old)
     assert run_files.load(directory) == run
 
@@ -160,7 +160,7 @@ def test_the_sentences_of_format_2_are_not_parsed(stored: Path) -> None:
     assert run_files.load(file.parent).requirements[0].found == {}
 
 
-NEWER = '{"format": 3}'
+NEWER = '{"format": 99}'
 NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
 
 
@@ -172,7 +172,7 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
         evidence.load,
         lambda directory: practice.read_state(directory / "report.json"),
         lambda _: Entry.from_json(NEWER),
-        lambda _: record.read({"format": "3"}, "lab"),
+        lambda _: record.read({"format": "99"}, "lab"),
         lambda _: vm_spec.from_json(NEWER),
         lambda _: open_checkpoints({"index": NEWER_INDEX}).put_back("lab", "clean"),
     ],
@@ -181,5 +181,5 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
 def test_a_newer_format_is_refused(read: Callable[[Path], object], tmp_path: Path) -> None:
     for name in (run_files.FILE, evidence.FILE):
         (tmp_path / name).write_text(NEWER)
-    with pytest.raises(NewerFormat, match=r"a newer kubedrill wrote .*: it has format 3"):
+    with pytest.raises(NewerFormat, match=r"a newer kubedrill wrote .*: it has format 99"):
         read(tmp_path)

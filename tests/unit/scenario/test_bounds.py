@@ -244,7 +244,7 @@ class TestAPartOfTheRun:
         figures = outages.compute_figures(LANE, samples, [(9.85, 20)], END)
         assert figures.windows[0][0] == 9.8
         assert gap(samples, 3, (9.85, 20.0)).state == "not met"
-        (outage,) = outages.list_gaps_in_period(figures, (9.85, 20.0))
+        (outage,) = outages.select_gaps(figures.gaps, (9.85, 20.0))
         assert ((outage.start, outage.end),) == figures.windows
 
 

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill import report
+from kubedrill.judge.words.requirement_sentences import describe_requirement
 from kubedrill.results import run_files
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.rejudge import rejudge
@@ -41,16 +42,34 @@ def folder(tmp_path: Path, name: str) -> Path:
 
 def test_an_old_run_opens_and_has_a_page(folder: Path) -> None:
     run = run_files.load(folder)
-    assert (run.verdict, run.cause, run.figures[0].gaps, run.figures[0].until) == (
-        "inconclusive",
-        "busy",
-        (),
-        None,
-    )
-    assert run.figures[0].at_most == run.figures[0].longest
+    assert (run.verdict, run.cause, run.figures[0].until) == ("inconclusive", "busy", None)
+    assert run.figures[0].at_most == pytest.approx(run.figures[0].longest)
     samples = {lane.name: run_files.read_samples(folder, lane.name) for lane in run.lanes}
     assert "a question was 1.20 s late" in report.write(run, samples, folder).read_text()
     assert "ha-failover" in report.index(folder.parent).read_text()
+
+
+@pytest.mark.parametrize("name", ["late"], indirect=True)
+def test_old_outages_get_no_invented_count_of_failed_requests(folder: Path) -> None:
+    run = run_files.load(folder)
+    figures = run.figures[0]
+    assert [(gap.start, gap.end) for gap in figures.gaps] == list(figures.windows)
+    assert [(gap.bad, gap.has_failed_requests) for gap in figures.gaps] == [(None, True)]
+    missed = replace(run.requirements[0], ok=False)
+    assert describe_requirement(run, missed).endswith("; 6 of 60 requests failed")
+    run_files.save(run, folder)
+    assert run_files.load(folder) == run
+
+
+@pytest.mark.parametrize("name", ["late"], indirect=True)
+def test_a_limit_whose_service_was_not_hit_stays_undecided(folder: Path) -> None:
+    report_file = run_files.save(run_files.load(folder), folder)
+    content = json.loads(report_file.read_text())
+    excuse = "the drill hit none of its pods"
+    content["requirements"][2].update(ok=False, undecided="other", excuse=excuse)
+    report_file.write_text(json.dumps(content | {"format": 2}))
+    service = rejudge(folder)[1].requirements[2]
+    assert (service.state, service.excuse) == ("undecided", excuse)
 
 
 def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) -> None:

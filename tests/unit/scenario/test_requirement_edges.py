@@ -64,15 +64,15 @@ def outcome(requirement: Requirement) -> str:
 
 def test_of_an_earlier_gap_only_the_time_in_this_part_counts() -> None:
     figures = lane_with(silence(5, 12))
-    assert outages.list_gaps_in_period(figures, (10, 20)) == (silence(10, 12),)
-    assert outages.list_gaps_in_period(figures, (11, 20)) == (silence(11, 12),)
-    assert [gap.longest for gap in outages.list_gaps_in_period(figures, (11.5, 20))] == [0.5]
+    assert outages.select_gaps(figures.gaps, (10, 20)) == (silence(10, 12),)
+    assert outages.select_gaps(figures.gaps, (11, 20)) == (silence(11, 12),)
+    assert [gap.longest for gap in outages.select_gaps(figures.gaps, (11.5, 20))] == [0.5]
 
 
 def test_only_the_gaps_of_this_part_are_listed() -> None:
     figures = lane_with(outage(1, 1.5), silence(3, 9), outage(11, 13))
-    assert outages.list_gaps_in_period(figures, None) == figures.gaps
-    assert outages.list_gaps_in_period(figures, (0, 10)) == figures.gaps[:2]
+    assert outages.select_gaps(figures.gaps, None) == figures.gaps
+    assert outages.select_gaps(figures.gaps, (0, 10)) == figures.gaps[:2]
 
 
 @pytest.mark.parametrize(

@@ -139,8 +139,8 @@ def test_an_excuse_stays_as_long_as_the_limit_is_missed() -> None:
 
 
 def test_a_kept_limit_stays_undecided_if_no_pod_was_hit() -> None:
-    """Stored runs have these words, so they must not change."""
     untested = requirements.mark_undecided(ONE_SECOND, "the drill hit none of its pods")
+    untested = replace(untested, found={**untested.found, "doubt": "not-hit"})
     assert judge_again(untested, GOOD) == untested
 
 
