@@ -92,8 +92,6 @@ class Lab:
         journal: Journal,
         narrator: Narrator,
         now: Callable[[], float],
-        *,
-        slow: bool = False,
     ) -> None:
         self.cluster = cluster
         self.monitor = monitor
@@ -105,7 +103,7 @@ class Lab:
         self._waiter = Waiter(self, narrator, self._adapt_cause)
         services = Services(self, self._name_context)
         self.internal: LabInternals = LabInternals(
-            self, self._waiter, narrator, services, Rollbacks(self), slow=slow
+            self, self._waiter, narrator, services, Rollbacks(self)
         )
         self.probe_limits = ProbeLimits(self, self._list_periods, services.never_had_pod)
         self.endpoint = ApiEndpoint(cluster, now)

@@ -214,7 +214,6 @@ class DrillItem(pytest.Item):
                 drill,
                 cluster,
                 self.pool.console,
-                slow=self.request.slow,
                 parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
                 watching=replace(watching, accepted=(*watching.accepted, *requested)),
                 entry=self.request.entry,
@@ -253,7 +252,7 @@ class DrillItem(pytest.Item):
         request = self.request
         try:
             return other_cluster.run(
-                self.drill, self.pool.console, slow=request.slow, watching=request.watching
+                self.drill, self.pool.console, watching=request.watching
             )
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error

@@ -120,7 +120,6 @@ def run(
     cluster: Cluster,
     console: Console,
     *,
-    slow: bool = False,
     parts: Parts | None = None,
     watching: Watching | None = None,
     summary: bool = True,
@@ -155,7 +154,6 @@ def run(
             drill,
             cluster,
             console,
-            slow=slow,
             parts=parts,
             watching=watching,
             is_cluster_temporary=is_cluster_temporary,
@@ -182,7 +180,6 @@ def measure(
     cluster: Cluster,
     console: Console,
     *,
-    slow: bool = False,
     parts: Parts | None = None,
     watching: Watching | None = None,
     is_cluster_temporary: bool = False,
@@ -216,7 +213,7 @@ def measure(
         monitor = parts.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
         # Use a lambda, since `monitor.start` replaces the object `monitor.waits`.
         stack.callback(lambda: monitor.waits.stop())
-        lab: Lab = parts.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
+        lab: Lab = parts.lab(cluster, monitor, journal, narrator, clock.now)
         # Publish the run's progress for the dashboard.
         live_run = Live(
             cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase

@@ -37,7 +37,7 @@ class Fakes:
         self.pools: list[dict[str, Any]] = []
         self.closed = 0
         self.cleans_up: list[bool] = []
-        self.ran: list[tuple[str, bool]] = []
+        self.ran: list[str] = []
         self.clusters: list[str] = []
         self.named_clusters: list[str] = []
         self.built: list[tuple[str, int]] = []
@@ -74,12 +74,10 @@ class Fakes:
     def close(self) -> None:
         self.closed += 1
 
-    def run(
-        self, drill: Scenario, cluster: str, console: Console, *, slow: bool, **more: Any
-    ) -> tuple[Any, Path]:
+    def run(self, drill: Scenario, cluster: str, console: Console, **more: Any) -> tuple[Any, Path]:
         self.cleans_up.append(more.get("parts") is None)
         assert cluster == "the cluster"
-        self.ran.append((drill.name, slow))
+        self.ran.append(drill.name)
         match drill.title:
             case "ctrl-c":
                 raise KeyboardInterrupt
@@ -98,7 +96,7 @@ class Fakes:
         )
 
     def names(self) -> list[str]:
-        return [name for name, _ in self.ran]
+        return list(self.ran)
 
 
 @pytest.fixture

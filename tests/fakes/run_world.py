@@ -82,12 +82,11 @@ class World:
                 self.did.append("clear")
         return OK
 
-    def run(self, body: Callable[[Lab], None], slow: bool = False) -> tuple[Run, Path]:
+    def run(self, body: Callable[[Lab], None]) -> tuple[Run, Path]:
         return runner.run(
             Scenario("a-drill", "A title.", "", body),
             self.cluster,
             Console(),
-            slow=slow,
             parts=self.parts,
         )
 

@@ -289,7 +289,7 @@ class RunbookWorld:
             cluster, "a-drill-1", now, 0, self._directory, None, None
         )
         narrator = Narrator(now, self.said.append, lambda: None)
-        return Lab(cluster, monitor, Journal.of("lab"), narrator, now, slow=False)
+        return Lab(cluster, monitor, Journal.of("lab"), narrator, now)
 
     def monotonic(self) -> float:
         return self.clock.time

@@ -47,7 +47,6 @@ class LabInternals:
     """The record of one run, and the services behind `Lab`.
 
     Attributes:
-        slow: whether the user has asked for slow drills.
         only_measures: whether the run has no limits but the user's.
         readings: further figures for the result's table.
         spans: when each fault was in place.
@@ -66,8 +65,6 @@ class LabInternals:
         narrator: Narrator,
         services: Services,
         rollbacks: Rollbacks,
-        *,
-        slow: bool,
     ) -> None:
         self._lab = lab
         self._waiter = waiter
@@ -76,7 +73,6 @@ class LabInternals:
         self.rollbacks = rollbacks
         self.controllers = ControllerDemands()
         self.cluster_nodes: ClusterNodes = lab.cluster
-        self.slow = slow
         self.has_verified = False
         self.only_measures = False
         self.is_users_drill = False

@@ -69,7 +69,6 @@ class Elsewhere:
         drill: Scenario,
         console: Console,
         *,
-        slow: bool = False,
         watching: Watching | None = None,
     ) -> tuple[Run, Path]:
         """Run a drill on this cluster, and return the run with the directory of its report."""
@@ -82,7 +81,7 @@ class Elsewhere:
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
         flags = result_screen.cluster_flags("", self.context, self.kubeconfig)
         return runner.run(
-            drill, cluster, console, slow=slow, parts=parts, watching=watching, cluster_flags=flags
+            drill, cluster, console, parts=parts, watching=watching, cluster_flags=flags
         )
 
     def _attach_for(self, drill: Scenario) -> foreign_cluster.ForeignCluster:

@@ -205,10 +205,10 @@ class TestCollection:
     ) -> None:
         write(pytester, scenarios__a=drills(one="passed", slow_one="passed"))
         pytester.runpytest("scenarios").assert_outcomes(passed=1, skipped=1)
-        assert fakes.ran == [("one", False)]
+        assert fakes.ran == ["one"]
         fakes.ran.clear()
         pytester.runpytest("scenarios", "--drill-slow").assert_outcomes(passed=2)
-        assert fakes.ran == [("one", True), ("slow-one", True)]
+        assert fakes.ran == ["one", "slow-one"]
 
     def test_a_runbook_runs_only_if_named_and_after_all_others(
         self, pytester: pytest.Pytester, fakes: Fakes
@@ -233,7 +233,7 @@ class TestCollection:
         for arguments in (["--drill=two"], ["--drill-cluster=vms"]):
             fakes.ran.clear()
             pytester.runpytest("scenarios", *arguments)
-            assert ("two", False) in fakes.ran
+            assert "two" in fakes.ran
 
 
 class TestADrillThatTheHostCannotPlay:

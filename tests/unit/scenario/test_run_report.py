@@ -125,14 +125,6 @@ class TestReport:
         _, directory = world.run(good)
         assert run_files.load(directory).events[0].message == "<secret> is wrong"
 
-    def test_slow_is_passed_on(self, world: World) -> None:
-        asked: list[bool] = []
-        for slow in (True, False):
-            # each run has a folder of its own, by the second
-            world.run(lambda lab: asked.append(lab.internal.slow), slow=slow)
-            shell.run(["rm", "-r", str(runner.runs())])
-        assert asked == [True, False]
-
 
 class TestOnlookers:
     @pytest.mark.parametrize("ending", [None, KeyboardInterrupt, RuntimeError])
