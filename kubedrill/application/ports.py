@@ -199,3 +199,8 @@ def list_tcp_ports(container_or_spec: Object) -> list[Object]:
 
 def protocol_of(port: Object) -> str:
     return str(port.get("protocol", "TCP"))
+
+
+def name_port(protocol: str, number: object) -> str:
+    """Return 'port 80', or 'UDP port 53' for another protocol than TCP."""
+    return f"port {number}" if protocol == "TCP" else f"{protocol} port {number}"

@@ -55,12 +55,14 @@ class Deadlock(NamedTuple):
         unknown: '' if the finding is certain. Otherwise the open question, to complete the sentence
             'it is unknown whether ...', such as 'their labels exempt them'.
         blocks_own_pods: whether the blocked objects belong to the webhook's own pods.
+        namespace: that of the blocked objects; '' if they have none.
     """
 
     what: str
     fix: str
     unknown: str
     blocks_own_pods: bool
+    namespace: str
 
 
 @dataclass(frozen=True)
@@ -109,6 +111,7 @@ class Webhook:
                 fix=_describe_fix(vital),
                 unknown=self._describe_doubt(vital),
                 blocks_own_pods=is_in_own_namespace and not is_about_leases,
+                namespace=vital.namespace,
             )
 
     def _list_vital_objects(self) -> list[VitalObjects]:

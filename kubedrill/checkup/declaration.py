@@ -57,6 +57,8 @@ class Problem:
             allows them.
         unknown_whether: a fact that the manifests do not show, as words after 'whether'. It lowers
             an error to a warning.
+        case: the values that tell this problem from others of its rule, subject and field. If they
+            differ in the old version, the problem is new. Name objects without their namespace.
     """
 
     subject: Workload | Object
@@ -73,6 +75,7 @@ class Problem:
     old_field: Culprit | None = None
     suspected_risk: str = ""
     unknown_whether: str = ""
+    case: Sequence[object] = ()
 
     @property
     def item(self) -> Object:
@@ -148,6 +151,7 @@ class CheckupRule:
             path=problem.field,
             culprit=problem.field_to_edit,
             before=problem.old_field,
+            case=tuple(map(str, problem.case)),
         )
 
     def _decide_on_patch(self, problem: Problem) -> tuple[str, bool]:

@@ -63,6 +63,7 @@ class Finding:
         path: the path of the subject's field that is wrong or missing.
         culprit: the object and field to edit, if they are not the subject's.
         before: the object and field in the old version, for a finding about a release.
+        case: see `Problem.case`.
         known: whether the old version has the same finding.
     """
 
@@ -83,6 +84,7 @@ class Finding:
     path: FieldPath = ()
     culprit: Culprit | None = field(default=None, repr=False, compare=False)
     before: Culprit | None = field(default=None, repr=False, compare=False)
+    case: tuple[str, ...] = ()
     known: bool = False
 
     @property

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import importlib
 import pkgutil
-import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -44,24 +44,23 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
     # The old and the new names of all renamed objects.
     renamed = {*new_names.values(), *(name for _, _, name in new_names)}
 
-    def identify(finding: Finding) -> tuple[str, ...]:
-        """Return what stays the same when a finding moves to another file, line or name."""
-        message = _remove_file_positions(finding.what)
-        words = [word for word in re.findall(r"[\w.-]+", message) if word not in renamed]
+    def identify(finding: Finding) -> tuple[object, ...]:
+        """Return what stays the same when a finding moves to another file, list entry or name."""
         key = key_of(finding.subject)
         kind, namespace, name = key
-        return finding.rule, kind, namespace, new_names.get(key, name), *words
+        field = tuple(step for step in finding.path if isinstance(step, str))
+        case = tuple(value for value in finding.case if value not in renamed)
+        return finding.rule, kind, namespace, new_names.get(key, name), field, case
 
-    old_findings = {(identify(finding), finding.severity) for finding in findings_of(old)}
+    # Each old finding excuses only one new finding.
+    unmatched = Counter((identify(finding), finding.severity) for finding in findings_of(old))
     for finding in findings:
         at_least_as_bad = SEVERITIES[: SEVERITIES.index(finding.severity) + 1]
-        is_known = any(
-            (identify(finding), severity) in old_findings for severity in at_least_as_bad
-        )
+        candidates = [(identify(finding), severity) for severity in reversed(at_least_as_bad)]
+        match = next((candidate for candidate in candidates if unmatched[candidate]), None)
         # A finding about the upgrade itself always counts as new.
-        yield replace(finding, known=is_known and not finding.is_about_release)
-
-
-def _remove_file_positions(message: str) -> str:
-    """Return a finding's message without the 'at FILE:LINE' at its end."""
-    return re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", message)
+        if match and not finding.is_about_release:
+            unmatched[match] -= 1
+            yield replace(finding, known=True)
+        else:
+            yield finding

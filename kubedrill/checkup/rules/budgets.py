@@ -49,7 +49,14 @@ def two_budgets(inventory: Inventory) -> Iterator[Problem]:
     for workload in filter(_is_drained, inventory.workloads):
         if len(workload.budgets) > 1:
             summary = f"its pods have several PodDisruptionBudgets: {_join_names(workload.budgets)}"
-            yield Problem(workload, summary, impact, advice=advice, field=_POD_LABELS_PATH)
+            yield Problem(
+                workload,
+                summary,
+                impact,
+                advice=advice,
+                field=_POD_LABELS_PATH,
+                case=_list_names(workload.budgets),
+            )
     yield from _find_strays_with_several_budgets(inventory, impact, advice)
 
 
@@ -68,7 +75,13 @@ def _find_strays_with_several_budgets(
         if len(budgets) > 1 and names not in reported:
             reported.add(names)
             summary = f"the pod {pod['metadata']['name']} has several PodDisruptionBudgets: {names}"
-            yield Problem(budgets[0].item, summary, impact, advice=advice)
+            yield Problem(
+                budgets[0].item, summary, impact, advice=advice, case=_list_names(budgets)
+            )
+
+
+def _list_names(budgets: Sequence[Budget]) -> list[str]:
+    return [budget.item["metadata"]["name"] for budget in budgets]
 
 
 def _join_names(budgets: Sequence[Budget]) -> str:
@@ -144,6 +157,7 @@ def _report_blocked_workloads(
         safe_if="it works with one pod fewer",
         field=("spec", "replicas"),
         field_to_edit=(budget.item, ("spec", *fix)),
+        case=[*_list_names([budget]), None if budget.hopeless else pod_count],
     )
 
 
@@ -225,6 +239,7 @@ def _find_useless_budgets(workload: Workload) -> Iterator[Problem]:
                 advice="unless that is meant, give the budget maxUnavailable 1",
                 field=("spec", "replicas"),
                 field_to_edit=(budget.item, ("spec",)),
+                case=_list_names([budget]),
             )
 
 

@@ -197,6 +197,7 @@ def _find_late_objects(
                     impact=f"its pod cannot start, so helm {event.removeprefix('pre-')} fails",
                     advice=f"give it a {kind} that is a hook with a lower weight",
                     field=_HOOK_ANNOTATION,
+                    case=[event, kind, name],
                 )
 
 
@@ -225,6 +226,7 @@ def _find_new_keys(
                 impact="its pod cannot start, so helm upgrade fails",
                 advice=f"give it a {kind} that is a hook with a lower weight",
                 field=_HOOK_ANNOTATION,
+                case=[key, kind, name],
             )
             return
 

@@ -39,6 +39,7 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
                 impact="the installation fails, or goes on without it",
                 advice=advice,
                 field=field,
+                case=[why],
             )
     if not inventory.is_from_files:
         return
@@ -59,6 +60,7 @@ def _find_duplicate_entries(inventory: Inventory) -> Iterator[Problem]:
                 is_note=not (isinstance(workload.item, Located) and workload.item.template),
                 field=field,
                 unknown_whether="your tool uses it, as Helm 4 does",
+                case=[why],
             )
 
 

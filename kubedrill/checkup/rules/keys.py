@@ -56,6 +56,7 @@ def missing_key(inventory: Inventory) -> Iterator[Problem]:
                 advice=f"{writer} may add it" if writer else f"{advice}; null counts as missing",
                 is_note=bool(writer),
                 field=("spec",),
+                case=[key, kind, name],
             )
 
 

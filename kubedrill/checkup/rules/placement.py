@@ -187,6 +187,7 @@ def wrong_spread(inventory: Inventory) -> Iterator[Problem]:
                     impact="it spreads nothing, and switches off the scheduler's default spread",
                     advice="give its labelSelector the labels of the pod template",
                     field=(*POD_SPEC_PATH, "topologySpreadConstraints", index, "labelSelector"),
+                    case=[constraint["topologyKey"]],
                 )
         for term in placement.list_anti_affinity_terms(workload):
             if _selects_no_pod(term, workload, inventory):
@@ -197,6 +198,7 @@ def wrong_spread(inventory: Inventory) -> Iterator[Problem]:
                     advice="unless it means another application, correct its labelSelector",
                     is_note=True,
                     field=(*POD_SPEC_PATH, "affinity", "podAntiAffinity"),
+                    case=[term["topologyKey"]],
                 )
 
 

@@ -66,6 +66,7 @@ def _find_impossible_probes(workload: Workload) -> Iterator[Problem]:
                     impact="no new pod ever gets ready",
                     advice="correct the name, or write the port's number",
                     field=(*POD_SPEC_PATH, "containers", index, probe),
+                    case=[port],
                 )
 
 
@@ -151,6 +152,7 @@ def split_store(inventory: Inventory) -> Iterator[Problem]:
                 advice=(
                     "removing a pod loses its data; move the data to one pod, or set up replication"
                 ),
+                case=[count, database],
             )
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from kubedrill.application import ports
 from kubedrill.application.metadata import key_of, selects_pod
-from kubedrill.application.ports import Port, protocol_of
+from kubedrill.application.ports import Port, name_port, protocol_of
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.kube.objects import Object
@@ -94,7 +94,7 @@ def _report_closed_port(port: Port, workload: Workload, inventory: Inventory) ->
     service = port.service
     policies = _list_selecting_policies(workload, inventory)
     names = ", ".join(policy["metadata"]["name"] for policy in policies)
-    number = f"{protocol_of(port.port)} port {_find_number(port)}".removeprefix("TCP ")
+    number = name_port(protocol_of(port.port), _find_number(port))
     return Problem(
         service,
         summary=f"no NetworkPolicy of {workload.name} opens {number}, to which this Service leads",
@@ -104,6 +104,7 @@ def _report_closed_port(port: Port, workload: Workload, inventory: Inventory) ->
         field=("spec", "ports", service["spec"]["ports"].index(port.port)),
         field_to_edit=(policies[0], ("spec", "ingress")),
         unknown_whether=_describe_doubt(port, workload, policies, inventory),
+        case=[workload.name, protocol_of(port.port), _find_number(port)],
     )
 
 

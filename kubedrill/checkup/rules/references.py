@@ -57,7 +57,14 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
     if inventory.is_from_files and not routes.is_granted(route, backend, inventory.unexamined):
         summary = f"these files have no ReferenceGrant that lets it use {namespaced_name(service)}"
         advice = f"add one to the namespace {backend.namespace}"
-        return Problem(route, summary, f"without it, {impact}", advice=advice, field=backend.field)
+        return Problem(
+            route,
+            summary,
+            f"without it, {impact}",
+            advice=advice,
+            field=backend.field,
+            case=[backend.namespace, backend.name],
+        )
     if service["spec"].get("type") == "ExternalName":
         return None
     offered = service["spec"].get("ports", ())
@@ -69,7 +76,14 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
         f"this {route['kind']} names {wanted} of the Service {backend.name}, which has {numbers}"
     )
     advice = "name a port of the Service, not one of its pods"
-    return Problem(route, summary, impact, advice=advice, field=(*backend.field, "port"))
+    return Problem(
+        route,
+        summary,
+        impact,
+        advice=advice,
+        field=(*backend.field, "port"),
+        case=[backend.name, backend.port],
+    )
 
 
 def _find_missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
@@ -98,7 +112,15 @@ def _find_missing_headless_services(inventory: Inventory) -> Iterator[Problem]:
         elif service and not ports.is_headless(service):
             summary = f"its serviceName {name} is a Service that is not headless"
             advice = "that matters only if the pods are addressed one by one"
-            yield Problem(workload.item, summary, impact, advice=advice, is_note=True, field=field)
+            yield Problem(
+                workload.item,
+                summary,
+                impact,
+                advice=advice,
+                is_note=True,
+                field=field,
+                case=[name],
+            )
 
 
 def _report_missing_object(
@@ -119,6 +141,7 @@ def _report_missing_object(
         advice=may_exist_reason or "correct the name, or add it",
         is_note=bool(may_exist_reason),
         field=field,
+        case=[kind, name],
     )
 
 

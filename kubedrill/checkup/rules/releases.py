@@ -10,7 +10,7 @@ from kubedrill.application import references, routes
 from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import annotations_of, key_of, labels_of, namespaced_name
 from kubedrill.application.objects import FieldPath, Located, find_differences, format_field_path
-from kubedrill.application.ports import Port, protocol_of
+from kubedrill.application.ports import Port, name_port, protocol_of
 from kubedrill.application.releases import exports
 from kubedrill.application.workloads import Inventory, Workload, sends_to
 from kubedrill.checkup import immutable
@@ -272,6 +272,7 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
                 impact="its name is gone at once",
                 unknown_whether=_STILL_CALLED,
                 advice="keep it for one release, until its clients have moved",
+                case=[has_pods],
             )
 
 
@@ -363,7 +364,7 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
 
 
 def _name_port(entry: Object) -> str:
-    return f"{protocol_of(entry)} port {entry['port']}".removeprefix("TCP ")
+    return name_port(protocol_of(entry), entry["port"])
 
 
 def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -> tuple[str, str]:

@@ -91,6 +91,7 @@ def _report_no_pods(service: Object, inventory: Inventory) -> Problem:
         advice=may_come_reason or _COMPARE_ADVICE,
         is_note=bool(may_come_reason),
         field=("spec", "selector"),
+        case=[*service["spec"]["selector"], *service["spec"]["selector"].values()],
     )
 
 
@@ -144,6 +145,7 @@ def _find_unknown_port_names(service: Object, workloads: Sequence[Workload]) -> 
             # Clients of a headless Service choose the port themselves.
             is_note=is_injected or port.is_for_metrics or ports.is_headless(service),
             field=("spec", "ports", index, "targetPort"),
+            case=[protocol_of(entry), port.target],
         )
 
 
@@ -199,6 +201,7 @@ def _report_missed_port(port: Port, unused: Port, index: int) -> Problem:
         # Clients of a headless Service choose the port themselves.
         is_note=ports.is_headless(port.service) or not unused.is_probed,
         field=("spec", "ports", index, "targetPort"),
+        case=[target, unused.target],
     )
 
 

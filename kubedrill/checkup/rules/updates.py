@@ -48,6 +48,7 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
                 impact="a pod on another node than the first one waits for the volume for ever",
                 advice="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
                 field=("spec", "replicas"),
+                case=[workload.min_replicas],
             )
         yield from _find_second_writer(workload, claim)
 
@@ -307,7 +308,9 @@ def _report_early_end(workload: Workload, inventory: Inventory) -> Problem:
     if server and len(workload.template["containers"]) > 1:
         summary = f"its container {server['name']} has no preStop hook"
     field = _path_in_container(workload, server, "lifecycle")
+    short_grace = None
     if grace <= _PRE_STOP_SECONDS:
+        short_grace = grace
         field = (*POD_SPEC_PATH, "terminationGracePeriodSeconds")
         summary = f"its pods have {grace} s to end"
     impact = (
@@ -319,14 +322,18 @@ def _report_early_end(workload: Workload, inventory: Inventory) -> Problem:
     if not _has_pre_stop(workload):
         if not server:
             hazard = ports.explain_unsafe_probe(workload.ports)
-            return Problem(workload, summary, impact, advice=hazard, field=field)
+            return Problem(
+                workload, summary, impact, advice=hazard, field=field, case=[short_grace]
+            )
         hook = {"preStop": {"sleep": {"seconds": _PRE_STOP_SECONDS}}}
         fields["containers"] = [{"name": server["name"], "lifecycle": hook}]
     change = change_pods(workload, fields)
     safe_if = ALWAYS_SAFE
     if workload.min_replicas == 1 and hazards.find_missing_leader_election(workload, inventory):
         safe_if = "an old pod may act beside a new one for 5 s longer"
-    problem = Problem(workload, summary, impact, [change], safe_if=safe_if, field=field)
+    problem = Problem(
+        workload, summary, impact, [change], safe_if=safe_if, field=field, case=[short_grace]
+    )
     return add_template_hazards(problem, inventory)
 
 

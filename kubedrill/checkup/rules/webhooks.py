@@ -28,4 +28,5 @@ def webhook_deadlock(inventory: Inventory) -> Iterator[Problem]:
                 advice=deadlock.fix,
                 field=("webhooks", webhook.index),
                 unknown_whether=deadlock.unknown,
+                case=[webhook.fields["name"], deadlock.namespace],
             )

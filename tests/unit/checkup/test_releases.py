@@ -255,6 +255,14 @@ def test_known_findings_can_be_left_out_of_the_gate(capsys: pytest.CaptureFixtur
     assert check([], [changed(WEB, spec__replicas=1)], "--only-new") == 1
 
 
+def test_another_case_of_a_known_finding_is_new() -> None:
+    def leading_to(port: str) -> list[Item]:
+        return [WEB, changed(SERVICE, spec__ports=[{"port": 80, "targetPort": port}])]
+
+    assert check(leading_to("a"), leading_to("a"), "--only-new") == 0
+    assert check(leading_to("a"), leading_to("b"), "--only-new") == 1
+
+
 def test_a_release_of_workers_alone_can_pass() -> None:
     outside = [changed(SERVICE, spec={"type": "ExternalName", "externalName": "a.example"})]
     assert check(outside, [*outside, using(image="web:2")], "--only-new") == 0
