@@ -11,7 +11,7 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from kubedrill.config import node_paths
-from kubedrill.config.edits import Edit, Edits
+from kubedrill.config.edits import Edit, Edits, UnreadParts
 from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import OneOrMore, Truth
 
@@ -43,7 +43,8 @@ class Imported(Frozen):
             run a different one if that version is not available.
         edits: a twin's hand edits, by node key.
         lacking: the source's hand edits that the twin lacks, by node key.
-        unread: descriptions of the parts of the source that could not be read.
+        left_out_edits: messages for the user about why the twin lacks them.
+        unread: the parts of the source that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
         missing_plugin: the source's network plugin, if the twin has flannel instead.
         source_nodes: the most 'controlPlanes' and 'workers' that a twin can have without a node
@@ -63,7 +64,8 @@ class Imported(Frozen):
     kubernetes: str = ""
     edits: dict[str, Edits] = Field(default_factory=dict)
     lacking: dict[str, Edits] = Field(default_factory=dict)
-    unread: tuple[str, ...] = Field(default=(), strict=False)
+    left_out_edits: tuple[str, ...] = Field(default=(), strict=False, alias="leftOutEdits")
+    unread: UnreadParts = ()
     corefile: str = ""
     missing_plugin: str = Field(default="", alias="missingPlugin")
     source_nodes: dict[str, int] = Field(default_factory=dict, alias="sourceNodes")
@@ -73,6 +75,10 @@ class Imported(Frozen):
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     unchanged: str = Field(default="", exclude=True, repr=False)
+
+    def list_remarks(self) -> list[str]:
+        """Return all messages for the user about what was changed, left out or not read."""
+        return [*self.changes, *self.left_out_edits, *(part.describe() for part in self.unread)]
 
     def list_digests(self) -> dict[str, Any]:
         """Return short values that differ if the files, the hand edits or the Corefile differ."""
@@ -88,14 +94,17 @@ class Imported(Frozen):
             names |= {edit.full_name for edit in lacking if not edit.survives}
         return {**digests, "lacking": ", ".join(sorted(names))} if names else digests
 
-    def with_lacking_edits(self, edits_by_node: Mapping[str, Iterable[Edit]]) -> Imported:
+    def with_lacking_edits(
+        self, edits_by_node: Mapping[str, Iterable[Edit]], remarks: Iterable[str] = ()
+    ) -> Imported:
         """Return a copy that also lacks these edits. Private values and mere lags are not kept."""
         lacking = dict(self.lacking)
         for node, node_edits in edits_by_node.items():
             for edit in node_edits:
                 if not edit.is_default:
                     lacking[node] = (*lacking.get(node, ()), edit.without_private_value())
-        return self.model_copy(update={"lacking": lacking})
+        all_remarks = (*self.left_out_edits, *remarks)
+        return self.model_copy(update={"lacking": lacking, "left_out_edits": all_remarks})
 
     def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
         """Return a copy with further files and changes."""

@@ -28,9 +28,8 @@ PATCH_CAVEAT = (
     "a patch of kubeadm or a flag of a kubelet looks the same in the API, but survives; "
     "mark it `survives: true` in a saved twin"
 )
-# How the remarks on a hand edit that the twin lacks, and on a part that was not read, begin.
+# How the remark on a hand edit that the twin lacks begins.
 LEFT_OUT = "left out the hand edit "
-NOT_READ = "not read: "
 _NAME_PATTERNS = {
     "flag": r"\w[\w.-]*",
     "volume": r"/[^\x00\n]*",
@@ -161,6 +160,21 @@ class Edit(Frozen):
 
 
 Edits = Annotated[tuple[Edit, ...], Field(strict=False)]
+# The parts of a source that can hold hand edits, or tell them from settings; '' for any other.
+SourcePart = Literal["", "static-pods", "kubelets", "nodes", "kubeadm-config", "kubelet-config"]
+
+
+class UnreadPart(Frozen):
+    """A part of a twin's source that could not be read. `text` names it, and says why."""
+
+    text: str
+    part: SourcePart = ""
+
+    def describe(self) -> str:
+        return f"not read: {self.text}"
+
+
+UnreadParts = Annotated[tuple[UnreadPart, ...], Field(strict=False)]
 
 
 def describe_all(edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[str]) -> list[str]:

@@ -9,10 +9,18 @@ import re
 from typing import Any
 
 from kubedrill.config import production
-from kubedrill.config.edits import KUBELET
+from kubedrill.config.edits import KUBELET, LEFT_OUT
 
 # What `edits.describe_all` wrote before an edit's value.
 _DESCRIPTION = re.compile(r"(\S+) (without )?(--|volume )?([^ =]+)")
+# How the lines on unread parts began.
+_UNREAD_PARTS = {
+    r"hand edits of the static pods|\S+ of control-plane-\d+, which has no mirror": "static-pods",
+    r"hand edits of \S+ kubelet": "kubelets",
+    r"the workers, zones, taints and hand edits": "nodes",
+    r"the ConfigMap kubeadm-config": "kubeadm-config",
+    r"the ConfigMap kubelet-config": "kubelet-config",
+}
 
 
 def migrate(settings: dict[str, Any]) -> None:
@@ -25,6 +33,31 @@ def migrate(settings: dict[str, Any]) -> None:
         imported.setdefault("lacking", {}).setdefault(nodes, []).append(_parse_edit(line))
     if "sourceNodes" not in imported:
         _add_shape(imported)
+    if "leftOutEdits" not in imported:
+        _split_changes(imported)
+        migrate_unread(imported)
+
+
+def migrate_unread(twin: dict[str, Any]) -> None:
+    """Turn the lines under `unread`, of a saved or a kept twin, into values, in place."""
+    if isinstance(twin.get("unread"), list):
+        twin["unread"] = [_parse_unread(line) for line in twin["unread"]]
+
+
+def _parse_unread(line: object) -> object:
+    if not isinstance(line, str):
+        return line
+    parts = (part for beginning, part in _UNREAD_PARTS.items() if re.match(beginning, line))
+    return {"text": line, "part": next(parts, "")}
+
+
+def _split_changes(imported: dict[str, Any]) -> None:
+    """Take the remarks on hand edits and on unread parts out of `changes`."""
+    changes = [str(line) for line in imported.get("changes", ())]
+    imported["leftOutEdits"] = [line for line in changes if line.startswith(LEFT_OUT)]
+    imported["changes"] = [
+        line for line in changes if not line.startswith((LEFT_OUT, "not read: "))
+    ]
 
 
 def _parse_edit(line: str) -> dict[str, Any]:

@@ -269,6 +269,7 @@ def _require_passing_undo_checks(
 def _failed_for_lack_of_api(check: Check, reason: str) -> bool:
     """Return whether a check failed only because the API did not respond."""
     uses_api = check.node == ANY_CONTROL_PLANE
+    # `reason` ends with the output of kubectl, whose words these are.
     return uses_api and (client.is_connection_failure(reason) or "was refused" in reason)
 
 

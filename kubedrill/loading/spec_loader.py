@@ -138,7 +138,7 @@ def _adapt_component_settings(
     spec = anonymous_health.allow_health_checks(spec)
     spec = cautions.add_warnings(spec)
     hand_edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
-    for remark in (*spec.imported.changes, *hand_edits):
+    for remark in (*spec.imported.list_remarks(), *hand_edits):
         say(remark)
     return spec
 

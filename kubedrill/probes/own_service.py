@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 import shlex
+import ssl
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -115,6 +116,18 @@ class UserService:
     @property
     def title(self) -> str:
         return f"{self.name} from {'pods' if self.inside else 'your machine'}"
+
+    def build_probe_info(self, interval: float) -> ProbeInfo:
+        address = _SERVICE.fullmatch(self.text) if self.inside and not self.label else None
+        return ProbeInfo(
+            self.probe_name,
+            self.title,
+            interval,
+            "service",
+            "kept" if self.mode == KEPT_MODE else "new",
+            target=self.name,
+            service=f"{address['namespace']}/{address['name']}" if address else "",
+        )
 
     def is_called(self, name: str) -> bool:
         """Return whether `name` means this service: 'shop/cart' matches shop/cart:8080/ready."""
@@ -449,7 +462,7 @@ def _explain_bad_status(service: UserService, head: Head) -> KubedrillError:
 
 def _explain_no_response(service: UserService, error: Unanswered) -> KubedrillError:
     todo = [f"see what it says: curl --verbose {shlex.quote(shorten_url(service.url))}"]
-    if "certificate" in error.what or "hostname" in error.what.lower():
+    if isinstance(error.__cause__, ssl.SSLCertVerificationError):
         todo = [
             (
                 "if a CA of your company has issued its certificate, name that CA's file: "

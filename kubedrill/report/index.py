@@ -10,7 +10,6 @@ from urllib.parse import quote
 
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
-from kubedrill.judge.words.requirement_sentences import shorten_drill_text
 from kubedrill.report import combinations, formatting
 from kubedrill.report.page import write_static
 from kubedrill.results import run as runs
@@ -93,7 +92,7 @@ def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> I
         drill=run.drill,
         title=run.title,
         verdict=run.verdict,
-        reason="\n".join(shorten_drill_text(run, line) for line in reason_lines),
+        reason="\n".join(reason_lines),
         started=formatting.calendar(run.started),
         duration=formatting.seconds(run.duration),
         kubernetes=run.kubernetes,

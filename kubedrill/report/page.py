@@ -259,7 +259,7 @@ def _describe_fault(run: Run, fault: FaultSpan) -> dict[str, str]:
         lasted = formatting.seconds(fault.healed - fault.injected)
     return {
         "name": fault.name,
-        "target": words.shorten_nodes(run, fault.target),
+        "target": words.name_nodes(run, fault.target),
         "role": fault.role,
         "injected": formatting.moment(fault.injected),
         "healed": healed,

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kubedrill.judge.outages import MAX_PAUSE_SECONDS, is_within
-from kubedrill.judge.words.requirement_sentences import name_target, shorten_nodes
+from kubedrill.judge.words.requirement_sentences import name_nodes, name_target
 from kubedrill.report import history_rows
 from kubedrill.report.figures import pair_probes_with_figures
 from kubedrill.report.formatting import milliseconds, moment, seconds, shortened
@@ -158,7 +158,7 @@ def _add_probes(
 
 
 def _add_faults(rows: list[_Row], run: Run, end: float) -> None:
-    faults = [replace(fault, target=shorten_nodes(run, fault.target)) for fault in run.faults]
+    faults = [replace(fault, target=name_nodes(run, fault.target)) for fault in run.faults]
     if len(faults) > _MOST_FAULT_ROWS:
         bars = [
             _draw_fault(fault, number, len(rows), end) for number, fault in enumerate(faults, 1)
@@ -265,7 +265,7 @@ def _draw_history(history_row: HistoryRow, row: int) -> _Row:
 
 def _draw_address_holder(run: Run, node: str, row: int) -> _Row:
     """Return the row that shows when a node held the API's floating address."""
-    title = f"Address held by {shorten_nodes(run, node)}"
+    title = f"Address held by {name_nodes(run, node)}"
     spans = [(holder.start, holder.end) for holder in run.endpoint.holders if holder.node == node]
     lines = [[title, f"{moment(start)} to {moment(end)}"] for start, end in spans]
     bars = _draw_bars(f"holder {node}", spans, lines, row, 0.4, "$event")

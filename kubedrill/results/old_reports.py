@@ -1,7 +1,8 @@
 """Migrate report.json and the samples of a run, when they are loaded.
 
 In format 1, keys were added over time, and some values are only in sentences. Format 2 has them
-all. The words of a report are never changed, since they hold the user's names.
+all, except the targets of probes. The words of a report are never changed, since they hold the
+user's names.
 """
 
 from __future__ import annotations
@@ -12,10 +13,10 @@ from dataclasses import replace
 from typing import Any
 
 from kubedrill.results import old_rehearsals, old_requirements
-from kubedrill.results.run import Sample
+from kubedrill.results.run import USER_PROBE_PREFIX, Sample
 from kubedrill.system import formats
 
-FORMAT = 2
+FORMAT = 3
 # Matches the reason that versions up to 0.1 gave for probes with few or late samples. The current
 # rules widen the bounds of outages instead.
 _SAMPLING_REASON = re.compile(
@@ -25,11 +26,20 @@ _BUSY_EXCUSE_END = "too busy for a verdict on this"
 # The detail of samples that were saved while the sending pod's node was down, without any request.
 _INVENTED_FAILURE = "the pod's own node is down"
 _HTTP_ERROR = re.compile(r"answered\s(\d+)")
+_USER_PROBE_TITLE = re.compile(r"(.*) from (pods|your machine|this \w+)")
+# NAMESPACE/NAME:slow is the label of a slow request in a rehearsal, and names no port.
+_SERVICE_ADDRESS = re.compile(
+    r"([a-z0-9-]+/[a-z0-9-]+)(:(?!slow\d*$)[a-z0-9-]+(:grpc)?)?(/\S*)?( \(\d+\))?"
+)
 
 
 def migrate(report: dict[str, Any]) -> None:
     """Bring a parsed report to the current format, in place, and remove its number."""
-    if formats.pop_number(report, "the report", newest=FORMAT) == FORMAT:
+    number = formats.pop_number(report, "the report", newest=FORMAT)
+    if number < 3:
+        for probe in report.get("lanes", ()):
+            _add_target(probe)
+    if number > 1:
         return
     for key in ("cells", "with_fixes"):
         if key in report:
@@ -59,6 +69,13 @@ def migrate_samples(samples: Iterable[Sample]) -> Iterator[Sample]:
             yield replace(sample, detail=f"returned {http_error[1]}")
         elif sample.detail != _INVENTED_FAILURE:
             yield sample
+
+
+def _add_target(probe: dict[str, Any]) -> None:
+    title = _USER_PROBE_TITLE.fullmatch(probe["title"])
+    if title and probe["name"].startswith(USER_PROBE_PREFIX):
+        address = _SERVICE_ADDRESS.fullmatch(title[1])
+        probe.update(target=title[1], service=address[1] if address else "")
 
 
 def _migrate_sentences(run: dict[str, Any]) -> None:

@@ -81,6 +81,8 @@ class ProbeInfo:
         interval: seconds between two requests.
         connection: whether each request opens a new connection, or one is kept open.
         ended: when this probe stopped; None if it ran until the end.
+        target: for a user's probe, what it requests: 'shop/cart:8080/ready', a URL or a label.
+        service: NAMESPACE/NAME, if `target` is the address of a Service.
     """
 
     name: str
@@ -89,6 +91,8 @@ class ProbeInfo:
     kind: Literal["read", "write", "watch", "service", "dns"]
     connection: Literal["new", "kept"]
     ended: float | None = None
+    target: str = ""
+    service: str = ""
 
 
 @dataclass(frozen=True)

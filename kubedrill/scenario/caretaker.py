@@ -141,8 +141,9 @@ class Caretaker:
         lab.internal.omissions.extend(omissions.list_all(spec))
         if spec.has_firewall or spec.reach:
             lab.fact("nodes and pods reach", reach.describe(spec.reach or ()))
-        if spec.imported.changes:
-            lab.fact("left out of your settings, or changed", "\n".join(spec.imported.changes))
+        remarks = spec.imported.list_remarks()
+        if remarks:
+            lab.fact("left out of your settings, or changed", "\n".join(remarks))
         edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
         if edits:
             lab.fact("settings that are in no ConfigMap", "\n".join(edits))

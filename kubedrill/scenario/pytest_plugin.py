@@ -251,9 +251,7 @@ class DrillItem(pytest.Item):
     def _run_on_other_cluster(self, other_cluster: Elsewhere) -> tuple[Run, Path]:
         request = self.request
         try:
-            return other_cluster.run(
-                self.drill, self.pool.console, watching=request.watching
-            )
+            return other_cluster.run(self.drill, self.pool.console, watching=request.watching)
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 

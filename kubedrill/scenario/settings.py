@@ -146,10 +146,10 @@ def _note_overridden_flags(
     extra_args = merge(needs, chosen).get("extraArgs", {})
     imported = twin_edits.remove_overridden_edits(spec.imported, extra_args)
     imported = imported.with_files({}, describe_overrides(spec.as_settings(), chosen))
-    # `changes` are remarks for the user. The loader has already printed the older ones.
-    old_remark_count = len(spec.imported.changes)
-    for remark in imported.changes[old_remark_count:]:
-        say(remark)
+    printed_remarks = spec.imported.list_remarks()  # by the loader
+    for remark in imported.list_remarks():
+        if remark not in printed_remarks:
+            say(remark)
     return spec.model_copy(update={"imported": imported})
 
 

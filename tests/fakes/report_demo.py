@@ -44,7 +44,15 @@ LANES = (
     ProbeInfo("nodeport", "Service at a NodePort, from outside", 0.1, "service", "new"),
     ProbeInfo("dns", "DNS: kubernetes.default from a pod", 0.1, "dns", "new"),
 )
-WEB = ProbeInfo("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
+WEB = ProbeInfo(
+    "own-default-web-8080",
+    "default/web:8080/ from pods",
+    0.1,
+    "service",
+    "new",
+    target="default/web:8080/",
+    service="default/web",
+)
 # When a lane does not answer, and how: (from, to, outcome, what is said).
 TROUBLE: Mapping[str, Sequence[tuple[float, float, Outcome, str]]] = {
     "api-read": [(*OUTAGE, "failed", "dial tcp 127.0.0.1:16443: connect: connection refused")],

@@ -54,59 +54,33 @@ _LASTING_MIN_FAILURES = 5
 # A recovery gets the suffix 'or more' if its upper bound exceeds it by more than this.
 _IMPRECISE_SECONDS = 2
 _AFTER_UNDO = "after undo"
-# Regular expressions that match a position in a text, and no characters.
-_BEFORE_COMMAND = r"(?=\b(?:kubectl|invoke|docker) )"
-_AT_NAME_START = r"(?<![\w/.-])"
-_BEFORE_NODE_NAME = r"(?=(?:(?:control-plane|worker|etcd)-\d+|load-balancer)(?![.-]?\w))"
+_NODE_KEY = re.compile(r"(control-plane|worker|etcd)-\d+|load-balancer")
 
 
 def name_target(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
-    titles = {info.name: info.title for info in run.lanes}
-    is_built_in = not probe.startswith(USER_PROBE_PREFIX)
-    if is_built_in:
-        title = titles.get(probe, probe)
-        return probe_names.DISPLAY_NAMES.get(probe) or shorten_nodes(run, title)
-    targets = {}
-    for name, title in titles.items():
-        if name.startswith(USER_PROBE_PREFIX):
-            targets[name] = re.sub(r" from (pods|your machine|this \w+)$", "", title)
-    target = targets.get(probe, probe)
-    service = _strip_port_and_path(target)
-    all_services = [_strip_port_and_path(other) for other in targets.values()]
+    info = next((info for info in run.lanes if info.name == probe), None)
+    if probe in probe_names.DISPLAY_NAMES or not info:
+        return probe_names.DISPLAY_NAMES.get(probe, probe)
     # Port and path are shown only if they tell two probes of one Service apart.
-    return service if all_services.count(service) == 1 else target
+    if info.service and [other.service for other in run.lanes].count(info.service) == 1:
+        return info.service
+    return info.target or info.title
 
 
-def shorten_nodes(run: Run, text: str) -> str:
-    """Remove the cluster's name from the node names in a text.
-
-    A shell command at the end of the text is left unchanged, so that it still works.
-    """
-    cluster = run.cluster.get("name")
-    if not isinstance(cluster, str):
-        return text
-    prose, *command = re.split(_BEFORE_COMMAND, text, maxsplit=1)
-    cluster_prefix = f"{_AT_NAME_START}{re.escape(cluster)}-{_BEFORE_NODE_NAME}"
-    return "".join([re.sub(cluster_prefix, "", prose), *command])
-
-
-def shorten_drill_text(run: Run, text: str) -> str:
-    """Apply `shorten_nodes` to a text of the drill, unless a user has written that drill."""
-    return text if run.recorded.is_users else shorten_nodes(run, text)
+def name_nodes(run: Run, nodes: str) -> str:
+    """Return comma-separated names of nodes, such as a fault's target, without their cluster's."""
+    prefix = f"{run.cluster['name']}-" if "name" in run.cluster else ""
+    names = []
+    for name in nodes.split(", "):
+        key = name.removeprefix(prefix)
+        names.append(key if _NODE_KEY.fullmatch(key) else name)
+    return ", ".join(names)
 
 
 def is_user_probe(run: Run, probe: str) -> bool:
     """Return whether a probe calls a user's Service, not a test Service in namespace `drill`."""
     return probe.startswith(USER_PROBE_PREFIX) and not name_target(run, probe).startswith("drill/")
-
-
-def _strip_port_and_path(name: str) -> str:
-    """Return NAMESPACE/NAME of NAMESPACE/NAME:PORT/PATH. Other names stay as they are."""
-    # In a rehearsal, NAMESPACE/NAME:slow is the label of a slow request, and names no port.
-    port = r":(?!slow\d*$)[a-z0-9-]+(:grpc)?"
-    service = re.fullmatch(rf"([a-z0-9-]+/[a-z0-9-]+)({port})?(/\S*)?", name)
-    return service[1] if service else name
 
 
 def format_seconds(value: float, limit: float | None = None) -> str:

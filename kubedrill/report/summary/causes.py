@@ -5,7 +5,6 @@ The times of the failed requests are compared with the recorded history of nodes
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -79,16 +78,15 @@ def suggest_checkups(run: Run) -> list[NextStep]:
 
     A Service that has limits, and met them all, needs no checkup.
     """
+    services = {probe.name: probe.service for probe in run.lanes}
     namespaces = []
     for figures in run.figures:
         limits = on_purpose.list_limits(run, figures.lane)
         is_accepted = bool(limits) and all(limit.ok for limit in limits)
-        # The display name of a Service's probe begins with NAMESPACE/NAME.
-        display_name = words.name_target(run, figures.lane)
-        service = re.match(r"(?P<namespace>[a-z0-9-]+)/[a-z0-9]", display_name)
+        service = services.get(figures.lane)
         needs_checkup = figures.has_failed_requests and not is_accepted
         if service and needs_checkup and words.is_user_probe(run, figures.lane):
-            namespaces.append(service["namespace"])
+            namespaces.append(service.partition("/")[0])
     steps = []
     for namespace in dict.fromkeys(namespaces):
         command = ["invoke", "checkup", "--namespace", namespace, *_list_cluster_flags(run)]
@@ -188,7 +186,7 @@ def _was_down(node: str, times: Sequence[Window], history: ClusterHistory) -> bo
 
 def _was_drained(run: Run, pods: Sequence[ObservedPod]) -> bool:
     drains = [fault for fault in run.faults if fault.name == "drain"]
-    drained_nodes = {words.shorten_nodes(run, drain.target) for drain in drains}
+    drained_nodes = {words.name_nodes(run, drain.target) for drain in drains}
     return all(pod.node in drained_nodes for pod in pods)
 
 

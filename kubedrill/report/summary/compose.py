@@ -5,7 +5,6 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 
 from kubedrill.judge import load, quorum
 from kubedrill.judge.findings import (
@@ -22,7 +21,7 @@ from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
 from kubedrill.report.summary import before, causes, limit_table, on_purpose, rehearsal_table
 from kubedrill.report.summary.causes import CauseAndCure
-from kubedrill.report.summary.model import EarlierRun, Grid, LimitGroup, NextStep, RunSummary
+from kubedrill.report.summary.model import EarlierRun, Grid, NextStep, RunSummary
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import blocked
 from kubedrill.results.run import Requirement, Run
@@ -39,7 +38,6 @@ _STEPS_BY_RUN_FLAW = {
 
 def summarize(run: Run, context: RunContext) -> RunSummary:
     """Return what the page and the terminal say first about a run."""
-    shorten = partial(words.shorten_drill_text, run)
     groups, others_met = limit_table.arrange(run)
     grids = _list_grids(run)
     earlier = None
@@ -59,14 +57,14 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
     return RunSummary(
         verdict=run.verdict,
         word=sentences.name_verdict(run),
-        sentence=shorten(sentence),
-        details=tuple(map(shorten, _list_details(run))),
-        causes=tuple(words.shorten_nodes(run, cause) for cause in all_causes),
+        sentence=sentence,
+        details=tuple(_list_details(run)),
+        causes=tuple(all_causes),
         next_steps=tuple(dict.fromkeys(next_steps)),
         grids=tuple(grids),
-        groups=tuple(_shorten_names(run, groups)),
+        groups=tuple(groups),
         others_met=others_met,
-        notes=tuple(map(shorten, _list_notes(run))),
+        notes=tuple(_list_notes(run)),
         origin=_describe_origin(run),
         command=run.invocation.command,
         earlier=earlier,
@@ -109,14 +107,6 @@ def _list_grids(run: Run) -> list[Grid]:
     ]
     grids = [Grid(tuple(columns), tuple(map(tuple, rows))) for columns, rows in tables]
     return [*grids, *rehearsal_table.list_grids(run)]
-
-
-def _shorten_names(run: Run, groups: Sequence[LimitGroup]) -> list[LimitGroup]:
-    shortened = []
-    for group in groups:
-        rows = [replace(row, name=words.shorten_drill_text(run, row.name)) for row in group.rows]
-        shortened.append(replace(group, rows=tuple(rows)))
-    return shortened
 
 
 def _find_deciding_limit(run: Run) -> Requirement | None:

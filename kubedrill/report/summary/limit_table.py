@@ -108,10 +108,12 @@ def _list_entries(run: Run) -> list[_Entry]:
         *_list_unlimited(run),
         *_list_intended(run),
     ]
+    cluster = re.escape(str(run.cluster.get("name", "")))
+    cluster_prefix = re.compile(rf"\b{cluster}-(?={_NUMBERED_NODE.pattern}|load-balancer\b)")
     labelled = []
     for entry in entries:
-        # Remove node numbers, because a fault may hit a different node in each run.
-        label = _NUMBERED_NODE.sub(r"\1", words.shorten_nodes(run, entry.row.name))
+        # The label is a key across runs, which differ in their clusters and in the nodes hit.
+        label = _NUMBERED_NODE.sub(r"\1", cluster_prefix.sub("", entry.row.name))
         label += f", {entry.period.label}" if entry.period.label else ""
         labelled.append(replace(entry, row=replace(entry.row, label=label)))
     return labelled
@@ -228,19 +230,19 @@ def _describe_faults(run: Run, numbers: Sequence[int]) -> _Period:
     descriptions = []
     for name in names:
         same_name = [fault for fault in faults if fault.name == name]
-        descriptions.append(_describe_same_faults(same_name))
+        descriptions.append(_describe_same_faults(run, same_name))
     roles = list(dict.fromkeys(fault.role for fault in faults))
     reason = f" ({roles[0]})" if len(roles) == 1 and roles[0] else ""
-    title = words.shorten_nodes(run, f"{marks}: {'; '.join(descriptions)}{reason}")
+    title = f"{marks}: {'; '.join(descriptions)}{reason}"
     return _Period(title, f"fault {first} ({names[0]})", faults[0].injected)
 
 
-def _describe_same_faults(faults: Sequence[FaultSpan]) -> str:
+def _describe_same_faults(run: Run, faults: Sequence[FaultSpan]) -> str:
     """Describe faults of one name: 'kill node worker-1 and worker-2', 'kill node [3 nodes]'."""
     name = faults[0].name
     all_targets = []
     for fault in faults:
-        all_targets += fault.target.split(", ")
+        all_targets += words.name_nodes(run, fault.target).split(", ")
     targets = list(dict.fromkeys(all_targets))
     if len(targets) <= _MAX_NAMED_TARGETS:
         return f"{name} {' and '.join(targets)}".strip()

@@ -164,9 +164,8 @@ def _describe_probe(service: UserService, interval: float) -> ProbeInfo:
     # Requests over a kept-alive connection come on top of those over new connections. So send them
     # half as often, but do not stretch the interval beyond 1 s.
     if service.mode == KEPT_MODE:
-        kept_interval = max(interval, min(2 * interval, 1))
-        return ProbeInfo(service.probe_name, service.title, kept_interval, "service", "kept")
+        interval = max(interval, min(2 * interval, 1))
     # A request that takes long is sent at most once a second.
     if service.mode == SLOW_MODE:
         interval = max(interval, 1)
-    return ProbeInfo(service.probe_name, service.title, interval, "service", "new")
+    return service.build_probe_info(interval)

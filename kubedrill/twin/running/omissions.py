@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import re
-
 from kubedrill.config import edits, versions
-from kubedrill.config.edits import Edit
+from kubedrill.config.edits import Edit, SourcePart
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.results.run import OmissionKind, RunOmission
 from kubedrill.twin.running import shape
 
-# The parts of a source that can hold hand edits, or tell them from settings: how the line begins,
-# the kind and the name. Saved twins store only the lines, so their beginnings must not change.
-_UNREAD_PARTS: dict[str, tuple[OmissionKind, str]] = {
-    r"hand edits of the static pods": ("unread", "static-pods"),
-    r"\S+ of control-plane-\d+, which has no mirror": ("unread", "static-pods"),
-    r"hand edits of \S+ kubelet": ("unread-kubelets", "kubelets"),
-    r"the workers, zones, taints and hand edits": ("unread", "kubelets"),
-    r"the ConfigMap kubeadm-config": ("unread", "kubeadm-config"),
-    r"the ConfigMap kubelet-config": ("unread", "kubelet-config"),
+# The kind and the name of the omission for each unread part.
+_UNREAD_PARTS: dict[SourcePart, tuple[OmissionKind, str]] = {
+    "": ("setting", ""),
+    "static-pods": ("unread", "unread:static-pods"),
+    "kubelets": ("unread-kubelets", "unread:kubelets"),
+    "nodes": ("unread", "unread:kubelets"),
+    "kubeadm-config": ("unread", "unread:kubeadm-config"),
+    "kubelet-config": ("unread", "unread:kubelet-config"),
 }
 
 
@@ -28,13 +25,12 @@ def list_all(spec: ClusterSpec) -> list[RunOmission]:
         *shape.list_additions(spec),
         *_list_substitutes(spec),
         *list_edits(find_untested_edits(spec), spec),
-        *map(_describe_unread, imported.unread),
+        *(RunOmission(*_UNREAD_PARTS[item.part], item.describe()) for item in imported.unread),
     ]
     for line in edits.describe_all(_find_lacking(spec, survives=True), spec.node_keys()):
         omissions.append(RunOmission("setting", "", f"left out {line}, which survives an upgrade"))
     for change in imported.changes:
-        if not change.startswith((edits.LEFT_OUT, edits.NOT_READ)):  # these are listed above
-            omissions.append(RunOmission("setting", "", change))
+        omissions.append(RunOmission("setting", "", change))
     return omissions
 
 
@@ -68,14 +64,6 @@ def _list_substitutes(spec: ClusterSpec) -> list[RunOmission]:
         text = f"the twin has flannel instead of your {imported.missing_plugin}"
         substitutes.append(RunOmission("plugin", "plugin", text))
     return substitutes
-
-
-def _describe_unread(part: str) -> RunOmission:
-    text = f"{edits.NOT_READ}{part}"
-    for beginning, (kind, name) in _UNREAD_PARTS.items():
-        if re.match(beginning, part):
-            return RunOmission(kind, f"unread:{name}", text)
-    return RunOmission("setting", "", text)
 
 
 def _find_lacking(spec: ClusterSpec, *, survives: bool) -> dict[str, list[Edit]]:

@@ -10,8 +10,8 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import Field, ValidationError
 
-from kubedrill.config import config_file
-from kubedrill.config.edits import Edits
+from kubedrill.config import config_file, stored_settings
+from kubedrill.config.edits import Edits, UnreadParts
 from kubedrill.config.node_settings import Frozen, Taint, repels_pods
 from kubedrill.config.reach import Reach
 from kubedrill.config.value_types import Text
@@ -70,13 +70,13 @@ class Twin(Frozen):
         reach: the hosts that the firewall leaves open, which the user may add by hand.
     """
 
-    format: Literal[1]
+    format: Literal[2]
     source: Text
     plugin: str = ""
     has_kube_proxy: bool = Field(default=True, alias="kubeProxy")
     network: dict[str, Any] = Field(default_factory=dict)
     endpoint: Literal["", "load-balancer", "kube-vip", "control-plane"] = ""
-    unread: _Texts = ()
+    unread: UnreadParts = ()
     changes: _Texts = ()
     control_planes: _Nodes = Field(
         alias="controlPlanes", min_length=1, max_length=MOST_CONTROL_PLANES
@@ -102,7 +102,7 @@ def read(directory: Path) -> Twin:
         )
     text = _read_text(directory / TWIN_FILE)
     try:
-        return Twin.model_validate(yaml.safe_load(text))
+        return Twin.model_validate(_migrate(yaml.safe_load(text)))
     except (yaml.YAMLError, RecursionError) as error:
         evidence = [line.strip() for line in str(error).splitlines()]
         raise InvalidSpec(
@@ -116,6 +116,13 @@ def read(directory: Path) -> Twin:
             evidence=[_explain_pydantic_error(problem) for problem in problems or error.errors()],
             todo=[_HOW_TO_CORRECT],
         ) from None
+
+
+def _migrate(content: object) -> object:
+    if isinstance(content, dict) and content.get("format") == 1:
+        stored_settings.migrate_unread(content)
+        content["format"] = 2
+    return content
 
 
 def read_corefile(directory: Path) -> str:
@@ -192,7 +199,7 @@ def _explain_pydantic_error(problem: Mapping[str, object]) -> str:
     if problem["type"] == "extra_forbidden":
         return f"unknown key '{'.'.join(keys)}'"
     if keys == ["format"]:
-        return "format: this kubedrill reads format 1; a newer one may have saved the twin"
+        return "format: this kubedrill reads up to format 2; a newer one may have saved the twin"
     place = ".".join(keys) or "the file"
     message = str(problem["msg"]).removeprefix("Value error, ")
     return f"{place}: {message}"

@@ -19,7 +19,7 @@ _NEEDS_LOGIN = "the kubelet's probes have no login; kubedrill allows for that on
 def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported:
     """Return `spec.imported` with only the edits that the twin can have.
 
-    Files that the edits refer to, and messages about rejected edits, are added to `collector`.
+    Files that the edits refer to are added to `collector`.
     """
     kept: dict[str, tuple[Edit, ...]] = {}
     # {reason: {node key: rejected edits}}
@@ -36,10 +36,10 @@ def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported
             if reason or adapted.describe() != edit.describe():
                 lacking.setdefault(node, []).append(edit)
 
+    remarks = []
     for reason, edits_by_node in left_out.items():
-        for line in edits.describe_left_out(edits_by_node, spec.node_keys(), reason):
-            collector.note_change(line)
-    return spec.imported.model_copy(update={"edits": kept}).with_lacking_edits(lacking)
+        remarks += edits.describe_left_out(edits_by_node, spec.node_keys(), reason)
+    return spec.imported.model_copy(update={"edits": kept}).with_lacking_edits(lacking, remarks)
 
 
 def remove_overridden_edits(
@@ -59,12 +59,9 @@ def remove_overridden_edits(
         overridden[key] = [edit for edit in node_edits if is_overridden(edit)]
         descriptions += [edit.describe() for edit in overridden[key]]
     reason = "--setting or the drill gives it a value"
-    changes = [f"{edits.LEFT_OUT}{edit}: {reason}" for edit in dict.fromkeys(descriptions)]
-    update = {
-        "edits": {key: node_edits for key, node_edits in kept.items() if node_edits},
-        "changes": (*imported.changes, *changes),
-    }
-    return imported.model_copy(update=update).with_lacking_edits(overridden)
+    remarks = [f"{edits.LEFT_OUT}{edit}: {reason}" for edit in dict.fromkeys(descriptions)]
+    update = {"edits": {key: node_edits for key, node_edits in kept.items() if node_edits}}
+    return imported.model_copy(update=update).with_lacking_edits(overridden, remarks)
 
 
 def describe_edits(imported: Imported, nodes: Sequence[str]) -> list[str]:

@@ -108,8 +108,6 @@ def _combine(
         ),
         *_describe_endpoint(twin, counts["controlPlanes"]),
         *_describe_counts(twin, counts),
-        *edits.describe_left_out(lacking, [], "the twin has no such node"),
-        *(f"{edits.NOT_READ}{part}" for part in twin.unread),
         *twin.changes,
         *dns_changes,
         *kubeadm_settings["imported"]["changes"],
@@ -125,6 +123,7 @@ def _combine(
         "changes": changes,
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
         "lacking": lacking,
+        "leftOutEdits": edits.describe_left_out(lacking, [], "the twin has no such node"),
         "corefile": clean_corefile,
     }
     node_settings = _add_placements(kubeadm_settings.get("nodes", {}), nodes)

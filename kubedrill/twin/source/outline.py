@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from kubedrill.config.edits import KUBELET, Edit
+from kubedrill.config.edits import KUBELET, Edit, UnreadPart
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.kube import plugins
 from kubedrill.terminal.console import several
@@ -76,7 +76,7 @@ def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ())
     twin_control_planes = [_as_twin_node(node, survey) for node in control_planes]
     twin = Twin.model_validate(
         {
-            "format": 1,
+            "format": 2,
             "source": context,
             "plugin": plugins.identify_plugin(survey.daemon_sets or ()),
             "kubeProxy": _has_kube_proxy(survey),
@@ -230,18 +230,19 @@ def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -
 
 def _describe_unread_components(
     survey: SourceSurvey, control_planes: Sequence[SourceNode]
-) -> Iterator[str]:
-    """Yield a note for each control plane component whose settings the API does not show."""
+) -> Iterator[UnreadPart]:
+    """Yield each control plane component whose settings the API does not show."""
     has_external_etcd = bool(_read_section(survey, "etcd").get("external"))
     if has_external_etcd:
-        yield "the settings of etcd, which is external and has no mirror pods"
+        yield UnreadPart(text="the settings of etcd, which is external and has no mirror pods")
     if survey.mirror_pods is None:
         return
     for number, node in enumerate(control_planes, 1):
         for component in static_pods.COMPONENTS:
             is_expected = component != "etcd" or not has_external_etcd
             if is_expected and component not in survey.mirror_pods.get(node.name, ()):
-                yield f"{component} of control-plane-{number}, which has no mirror pod"
+                text = f"{component} of control-plane-{number}, which has no mirror pod"
+                yield UnreadPart(text=text, part="static-pods")
 
 
 def _describe_differences(

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 import yaml
 
+from kubedrill.config.edits import SourcePart, UnreadPart
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.system import parallel
@@ -34,6 +35,10 @@ _TRIES = 2
 # The factor by which the timeout of all other requests exceeds KUBELET_SECONDS.
 _TIMEOUT_FACTOR = 10
 _CONFIG_MAPS_PATH = "/api/v1/namespaces/kube-system/configmaps"
+_CONFIG_MAP_PARTS: dict[str, SourcePart] = {
+    "kubeadm-config": "kubeadm-config",
+    "kubelet-config": "kubelet-config",
+}
 
 
 @dataclass
@@ -48,8 +53,7 @@ class SourceSurvey:
         proxy_config: the KubeProxyConfiguration in the ConfigMap kube-proxy.
         mirror_pods: the control plane's static pods, by node and component.
         live_kubelet_settings: the live settings of those kubelets that responded, by node.
-        unread: each part that could not be read, with the reason. See `omissions.py` before you
-            reword one.
+        unread: each part that could not be read.
     """
 
     version: str
@@ -62,7 +66,7 @@ class SourceSurvey:
     daemon_sets: Sequence[str] | None = None
     has_kube_vip: bool = False
     live_kubelet_settings: dict[str, Settings] = field(default_factory=dict)
-    unread: list[str] = field(default_factory=list)
+    unread: list[UnreadPart] = field(default_factory=list)
 
     @property
     def lacks_proxy_config(self) -> bool:
@@ -86,6 +90,7 @@ def read(api: Kube, context: str) -> SourceSurvey:
         "hand edits of the static pods",
         "list pods in kube-system",
         lambda: live.read_mirror_pods(api, patience=_TIMEOUT_FACTOR),
+        "static-pods",
     )
     _require_kubeadm(survey, context)
     if survey.mirror_pods:
@@ -101,6 +106,7 @@ def read(api: Kube, context: str) -> SourceSurvey:
         "the workers, zones, taints and hand edits of kubelets",
         "list nodes",
         lambda: source_nodes.from_items(api.items("/api/v1/nodes", patience=_TIMEOUT_FACTOR)),
+        "nodes",
     )
     if survey.nodes:
         _read_if_permitted(
@@ -108,23 +114,29 @@ def read(api: Kube, context: str) -> SourceSurvey:
             "hand edits of the kubelets",
             "get nodes/proxy",
             lambda: _read_kubelets(api, survey),
+            "kubelets",
         )
     return survey
 
 
 def _read_if_permitted(
-    survey: SourceSurvey, part: str, permission: str, request: Callable[[], T]
+    survey: SourceSurvey,
+    what: str,
+    permission: str,
+    request: Callable[[], T],
+    part: SourcePart = "",
 ) -> T | None:
     """Return the result of a request. If it is forbidden, record that, and return None.
 
     Args:
-        part: what the request reads, in words.
+        what: what the request reads, in words.
         permission: the permission that it needs, in words.
     """
     try:
         return request()
     except ApiForbidden:
-        survey.unread.append(f"{part}, for lack of the permission to {permission}")
+        text = f"{what}, for lack of the permission to {permission}"
+        survey.unread.append(UnreadPart(text=text, part=part))
         return None
 
 
@@ -135,7 +147,9 @@ def _read_config_map_key(api: Kube, survey: SourceSurvey, name: str, key: str) -
         config_map = api.read(f"{_CONFIG_MAPS_PATH}/{name}", patience=_TIMEOUT_FACTOR) or {}
         return str((config_map.get("data") or {}).get(key, ""))
 
-    return _read_if_permitted(survey, f"the ConfigMap {name}", "get it", request)
+    return _read_if_permitted(
+        survey, f"the ConfigMap {name}", "get it", request, _CONFIG_MAP_PARTS.get(name, "")
+    )
 
 
 def _read_yaml(api: Kube, survey: SourceSurvey, name: str, key: str) -> Mapping[str, Any] | None:
@@ -225,14 +239,12 @@ def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
     ready_count = sum(node.is_ready for node in unread)
     if ready_count:
         kubelets = several(ready_count, "kubelet")
-        survey.unread.append(
-            f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time"
-        )
+        text = f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time"
+        survey.unread.append(UnreadPart(text=text, part="kubelets"))
     # No permission and no second try would help with these, so they leave no verdict open.
     if len(unread) > ready_count:
-        survey.unread.append(
-            f"the kubelet of {several(len(unread) - ready_count, 'NotReady node')}"
-        )
+        text = f"the kubelet of {several(len(unread) - ready_count, 'NotReady node')}"
+        survey.unread.append(UnreadPart(text=text))
 
 
 def _order_by_turns(nodes: Sequence[SourceNode]) -> list[str]:

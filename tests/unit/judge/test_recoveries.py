@@ -38,7 +38,15 @@ from kubedrill.scenario.output import result_screen
 from kubedrill.system.paths import repository
 from kubedrill.terminal.console import Console
 
-WEB = ProbeInfo("own-shop-web", "shop/web:80/ from pods", 0.1, "service", "new")
+WEB = ProbeInfo(
+    "own-shop-web",
+    "shop/web:80/ from pods",
+    0.1,
+    "service",
+    "new",
+    target="shop/web:80/",
+    service="shop/web",
+)
 API = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 # The fault begins after 10 s, and its undo after 55 s.
 FAULT = Period(10, 55, 10)

@@ -12,6 +12,7 @@ from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.recoveries import SUCCESSES_NEEDED
 from kubedrill.judge.words import readings, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
+from kubedrill.probes.own_service import parse_service_flag
 from kubedrill.results.run import (
     DrillFigure,
     Gap,
@@ -24,8 +25,24 @@ from kubedrill.results.run import (
 
 WEB = "own-web"
 PROBES = (
-    ProbeInfo(WEB, "shop/web:80/ from pods", 0.1, "service", "new"),
-    ProbeInfo("own-hello", "drill/hello:80/ from pods", 0.1, "service", "new"),
+    ProbeInfo(
+        WEB,
+        "shop/web:80/ from pods",
+        0.1,
+        "service",
+        "new",
+        target="shop/web:80/",
+        service="shop/web",
+    ),
+    ProbeInfo(
+        "own-hello",
+        "drill/hello:80/ from pods",
+        0.1,
+        "service",
+        "new",
+        target="drill/hello:80/",
+        service="drill/hello",
+    ),
     ProbeInfo("kubelet", "the kubelet of lab-worker-1", 0.1, "read", "new"),
 )
 RUN = Run("drain", "", "failed", "", "", 60, {"name": "lab"}, "", "", lanes=PROBES)
@@ -57,7 +74,7 @@ def on_web(kind: str, at_most: float, **rule: Any) -> Requirement:
     [
         (WEB, "shop/web", True),
         ("own-hello", "drill/hello", False),
-        ("kubelet", "the kubelet of worker-1", False),
+        ("kubelet", "the kubelet of lab-worker-1", False),
         ("unlisted", "unlisted", False),
         ("own-unlisted", "own-unlisted", True),
     ],
@@ -66,10 +83,13 @@ def test_a_probe_is_named_by_what_it_calls(probe: str, name: str, is_users: bool
     assert (words.name_target(RUN, probe), words.is_user_probe(RUN, probe)) == (name, is_users)
 
 
-def test_a_command_keeps_the_full_name_of_a_node() -> None:
-    command = "kubectl uncordon lab-worker-1"
-    shortened = words.shorten_nodes(RUN, f"lab-worker-1 is cordoned: {command}")
-    assert shortened == f"worker-1 is cordoned: {command}"
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [("shop/web:80/ready", "shop/web"), ("shop/web:slow", "shop/web")],
+)
+def test_a_new_probe_knows_its_service(text: str, name: str) -> None:
+    probe = parse_service_flag(text).build_probe_info(0.1)
+    assert words.name_target(replace(RUN, lanes=(probe,)), probe.name) == name
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,15 @@ from kubedrill.judge.verdict import Ending
 from kubedrill.judge.words import notes, sentences
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample, Step
 
-WEB = ProbeInfo("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
+WEB = ProbeInfo(
+    "own-default-web-8080",
+    "default/web:8080/ from pods",
+    0.1,
+    "service",
+    "new",
+    target="default/web:8080/",
+    service="default/web",
+)
 WRITES = ProbeInfo("api-write", "API write", 0.1, "write", "new")
 DOWN = requests(range(200, 245))
 BUSY = "the host's CPU was 94% busy: too busy for a verdict on this"
@@ -148,7 +156,7 @@ def test_a_pass_names_the_outage_that_had_a_limit_and_not_one_on_purpose() -> No
 
 
 def test_two_paths_of_one_service_keep_their_paths() -> None:
-    cart = replace(WEB, name=f"{WEB.name}-cart", title="default/web:8080/cart from pods")
+    cart = replace(WEB, name=f"{WEB.name}-cart", target="default/web:8080/cart")
     assert (
         sentences.name_target(run_of({WEB: DOWN, cart: DOWN}), cart.name) == "default/web:8080/cart"
     )

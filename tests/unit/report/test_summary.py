@@ -385,5 +385,5 @@ def test_advice_keeps_the_whole_names_of_nodes() -> None:
     reason = "lab-worker-1 stays cordoned\n  -> free lab-worker-1: kubectl uncordon lab-worker-1"
     run = replace(report_demo.nothing()[0], bare_reason=reason, cluster={"name": "lab"})
     summary = compose.summarize(run, RunContext())
-    assert summary.sentence == "worker-1 stays cordoned"
-    assert summary.details == ("  -> free worker-1: kubectl uncordon lab-worker-1",)
+    assert summary.sentence == "lab-worker-1 stays cordoned"
+    assert summary.details == ("  -> free lab-worker-1: kubectl uncordon lab-worker-1",)

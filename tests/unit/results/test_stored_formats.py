@@ -16,6 +16,7 @@ import pytest
 from kubedrill import report
 from kubedrill.cli.commands import matrix_night
 from kubedrill.config.parts import fingerprint
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import exam, practice
 from kubedrill.faults.undo import older_entries
 from kubedrill.faults.undo.journal import Entry
@@ -25,11 +26,13 @@ from kubedrill.providers.docker.storage.checkpoints import INDEX, DockerCheckpoi
 from kubedrill.providers.vagrant import spec as vm_spec
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.plan.given_limits import read_baseline
-from kubedrill.results import history, nights, run_files
+from kubedrill.results import history, nights, old_reports, run_files
 from kubedrill.scenario import rejudge
 from kubedrill.system import paths, shell
 from kubedrill.system.formats import NewerFormat
 from kubedrill.terminal.console import Console
+from kubedrill.twin.running import omissions
+from kubedrill.twin.saved import twin_directory
 
 DATA = paths.repository() / "tests" / "data"
 
@@ -61,7 +64,12 @@ def test_a_cluster(stored: Path, name: str) -> None:
     seen = read_json(stored / "seen.json")
     opened = record.read(strings)
     written = opened.strings()
-    assert contains(json.loads(written["spec"]), json.loads(strings["spec"]))
+    old = json.loads(strings["spec"])
+    imported = opened.spec.imported
+    old_imported = old.get("imported", {})
+    assert sorted(old_imported.pop("changes", [])) == sorted(imported.list_remarks())
+    assert old_imported.pop("unread", []) == [part.text for part in imported.unread]
+    assert contains(json.loads(written["spec"]), old)
     assert written | {"spec": ""} == strings | {"spec": ""}
     assert record.read(written) == opened
     assert history.kind_of_cluster(opened.spec) == seen["kinds"][name]
@@ -98,9 +106,40 @@ def test_a_run(stored: Path, name: str) -> None:
     assert run.verdict.upper() in report.render(run, samples).upper()
 
     new = read_json(run_files.save(run, directory))
-    assert (new["schema"], new["format"]) == (1, 2)
+    assert (new["schema"], new["format"]) == (1, 3)
     assert contains(new, old)
     assert run_files.load(directory) == run
+
+
+@pytest.mark.parametrize("number", [1, 2])
+@pytest.mark.parametrize(
+    ("title", "target", "service"),
+    [
+        ("shop/web:80/ready from pods", "shop/web:80/ready", "shop/web"),
+        ("shop/web:slow2 from pods", "shop/web:slow2", ""),
+        ("https://shop.example/ from this computer", "https://shop.example/", ""),
+    ],
+)
+def test_the_target_of_a_probe(number: int, title: str, target: str, service: str) -> None:
+    probe = {"name": "own-shop", "title": title}
+    old_reports.migrate({"format": number, "lanes": [probe]})
+    assert (probe["target"], probe["service"]) == (target, service)
+
+
+def test_the_remarks_of_a_kept_twin() -> None:
+    unread = "hand edits of the static pods, for lack of the permission to list pods"
+    left_out = "left out the hand edit etcd variable A on control-plane-1: variables are not copied"
+    changes = ["left out a patch", left_out, f"not read: {unread}"]
+    spec = ClusterSpec.from_json(json.dumps({"imported": {"changes": changes, "unread": [unread]}}))
+    assert spec.imported.list_remarks() == changes
+    assert [item.name for item in omissions.list_all(spec)] == ["unread:static-pods", ""]
+    assert ClusterSpec.from_json(spec.to_json()).imported == spec.imported
+
+
+def test_the_unread_parts_of_a_saved_twin(tmp_path: Path) -> None:
+    text = "{format: 1, source: a, controlPlanes: [{}], unread: [hand edits of 1 kubelet of 8, b]}"
+    (tmp_path / "twin.yaml").write_text(text)
+    assert [item.part for item in twin_directory.read(tmp_path).unread] == ["kubelets", ""]
 
 
 def test_a_run_is_judged_alike(stored: Path) -> None:
@@ -160,7 +199,7 @@ def test_the_sentences_of_format_2_are_not_parsed(stored: Path) -> None:
     assert run_files.load(file.parent).requirements[0].found == {}
 
 
-NEWER = '{"format": 3}'
+NEWER = '{"format": 9}'
 NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
 
 
@@ -172,7 +211,7 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
         evidence.load,
         lambda directory: practice.read_state(directory / "report.json"),
         lambda _: Entry.from_json(NEWER),
-        lambda _: record.read({"format": "3"}, "lab"),
+        lambda _: record.read({"format": "9"}, "lab"),
         lambda _: vm_spec.from_json(NEWER),
         lambda _: open_checkpoints({"index": NEWER_INDEX}).put_back("lab", "clean"),
     ],
@@ -181,5 +220,5 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
 def test_a_newer_format_is_refused(read: Callable[[Path], object], tmp_path: Path) -> None:
     for name in (run_files.FILE, evidence.FILE):
         (tmp_path / name).write_text(NEWER)
-    with pytest.raises(NewerFormat, match=r"a newer kubedrill wrote .*: it has format 3"):
+    with pytest.raises(NewerFormat, match=r"a newer kubedrill wrote .*: it has format 9"):
         read(tmp_path)

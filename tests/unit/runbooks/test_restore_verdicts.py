@@ -328,7 +328,7 @@ def test_a_restore_counts_on_whichever_node_it_ran(restore: Restore) -> None:
     for member in restore.members.values():
         member.keys = [AFTER_SNAPSHOT]
     run = restore.play(lambda: restore.restore_into("/srv/new", "control-plane-2"))
-    assert "/srv/new on control-plane-2 was written" in read_headline(run)
+    assert "/srv/new on lab-control-plane-2 was written" in read_headline(run)
 
 
 @pytest.mark.parametrize(("is_certain", "verdict"), [(True, "failed"), (False, "inconclusive")])
@@ -384,7 +384,8 @@ def test_a_restore_into_an_unused_directory_fails_at_once(alone: Restore) -> Non
     run = alone.play(lambda: alone.restore_into("/srv/new"))
     require_certain_failure(alone, run)
     assert read_headline(run) == (
-        'nothing was restored: /srv/new on control-plane-1 was written during the task "Restore", '
+        "nothing was restored: /srv/new on lab-control-plane-1 was written "
+        'during the task "Restore", '
         "but etcd reads /var/lib/etcd"
     )
     advice = compose.summarize(run, RunContext()).next_steps[0].advice
@@ -414,7 +415,7 @@ def test_an_empty_etcd_fails_at_once(alone: Restore) -> None:
     alone.members[FIRST].keys = []
     run = alone.play()
     require_certain_failure(alone, run)
-    assert read_headline(run) == "etcd on control-plane-1 has started without any data"
+    assert read_headline(run) == "etcd on lab-control-plane-1 has started without any data"
 
 
 def test_a_wrong_peer_address_fails_at_once_and_says_what_works(alone: Restore) -> None:
@@ -439,7 +440,7 @@ def test_separate_clusters_fail_before_the_last_member_is_up(restore: Restore) -
     require_certain_failure(restore, run)
     assert read_headline(run) == (
         "etcd is at least two separate clusters; "
-        "the data are back on control-plane-1, control-plane-2"
+        "the data are back on lab-control-plane-1, lab-control-plane-2"
     )
     assert not list_rows(run, "met")
 
@@ -491,7 +492,9 @@ def test_a_wait_says_all_that_is_still_wrong(
 def test_each_node_without_a_new_pod_is_named(alone: Restore) -> None:
     alone.cluster.pods = [replace(pod, ready=False) for pod in alone.cluster.pods]
     headline = read_headline(alone.play())
-    assert headline.startswith("the kubelet on control-plane-1, worker-1 does not start a new pod")
+    assert headline.startswith(
+        "the kubelet on lab-control-plane-1, lab-worker-1 does not start a new pod"
+    )
 
 
 def test_a_restore_by_an_init_container_is_awaited(alone: Restore) -> None:
@@ -523,7 +526,7 @@ def test_a_node_that_cannot_be_read_is_awaited(alone: Restore) -> None:
 @pytest.mark.parametrize(
     ("member", "headline", "row"),
     [
-        (Member(None), "etcd does not respond on control-plane-1", PROGRAMS_RUN),
+        (Member(None), "etcd does not respond on lab-control-plane-1", PROGRAMS_RUN),
         (Member([AFTER_SNAPSHOT], files=RESTART_PENDING), "nothing was restored", "etcd has the"),
         (Member(peers=[LOCALHOST], files=RESTART_PENDING), "etcd knows a member", "etcd is one"),
     ],
@@ -587,7 +590,7 @@ def test_a_runbook_that_breaks_off_with_etcd_stopped_ends_at_once(alone: Restore
     alone.cluster.status = 2
     run = alone.play(break_off)
     assert run.verdict == "inconclusive"
-    assert 'the task "Restore" failed on control-plane-1' in read_headline(run)
+    assert 'the task "Restore" failed on lab-control-plane-1' in read_headline(run)
     _, left = run.requirements
     assert (left.kind, left.state, left.proven) == (FLAWS_KIND, "undecided", False)
     assert (left.text, left.excuse) == (PROGRAMS_RUN, "")
@@ -608,7 +611,8 @@ def test_a_scheduler_without_its_manifest_fails_at_once(restore: Restore) -> Non
     run = restore.play(lambda: stop_for_good(restore, "control-plane-2", "kube-scheduler"))
     require_certain_failure(restore, run)
     assert read_headline(run) == (
-        "kube-scheduler no longer runs on control-plane-2: its manifest is gone; the data are back"
+        "kube-scheduler no longer runs on lab-control-plane-2: its manifest is gone; "
+        "the data are back"
     )
 
 
@@ -650,7 +654,7 @@ def test_a_stale_cache_of_one_api_server_fails(restore: Restore, cached: list[st
     run = restore.play()
     assert run.verdict == "failed"
     assert read_headline(run) == (
-        "the API server on control-plane-2 still shows data of after the snapshot; "
+        "the API server on lab-control-plane-2 still shows data of after the snapshot; "
         "the data are back"
     )
     assert list_rows(run, "not met") == ["all API servers show the snapshot"]
@@ -658,13 +662,15 @@ def test_a_stale_cache_of_one_api_server_fails(restore: Restore, cached: list[st
 
 def test_an_api_server_that_stays_down_fails(restore: Restore) -> None:
     run = restore.play(lambda: restore.cluster.down.add("control-plane-3"))
-    assert read_headline(run).startswith("the API server does not respond on control-plane-3")
+    assert read_headline(run).startswith("the API server does not respond on lab-control-plane-3")
 
 
 def test_a_cache_that_misses_a_new_write_fails(restore: Restore) -> None:
     restore.caches["control-plane-2", "daemonsets"] = []
     run = restore.play()
-    assert read_headline(run).startswith("the API server on control-plane-2 does not show a new")
+    assert read_headline(run).startswith(
+        "the API server on lab-control-plane-2 does not show a new"
+    )
     assert read_cure(run).startswith("restart all API servers, or add --bump-revision")
 
 
@@ -682,7 +688,7 @@ def test_an_api_that_accepts_no_write_fails(alone: Restore) -> None:
     [
         (None, "the controller manager does not create the pods of a new DaemonSet"),
         ({"node": ""}, "the scheduler does not place new pods"),
-        ({"ready": False}, "the kubelet on worker-1 does not start a new pod"),
+        ({"ready": False}, "the kubelet on lab-worker-1 does not start a new pod"),
     ],
 )
 def test_a_missing_pod_is_blamed_on_its_component(

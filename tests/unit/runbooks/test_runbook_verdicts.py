@@ -532,7 +532,9 @@ def test_a_stop_names_all_its_nodes_and_a_next_step(
     run = play(*(partial(cluster.task, 11, node, "failed", error) for node in nodes))
     summary = compose.summarize(run, RunContext())
     assert run.verdict == verdict
-    assert summary.sentence.startswith('the task "Reboot" failed on control-plane-1, worker-1: ')
+    assert summary.sentence.startswith(
+        'the task "Reboot" failed on lab-control-plane-1, lab-worker-1: '
+    )
     (step,) = summary.next_steps
     assert advice in step.advice
 

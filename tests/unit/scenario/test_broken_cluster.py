@@ -130,7 +130,7 @@ def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary
     run, directory = runner.run(
         drill, world.cluster, Console(), parts=world.parts, is_cluster_temporary=is_temporary
     )
-    probe = ProbeInfo("own-web", "shop/web", 0.1, "service", "new")
+    probe = ProbeInfo("own-web", "shop/web", 0.1, "service", "new", service="shop/web")
     run = replace(run, lanes=(probe,), figures=(replace(run_world.FIGURES, lane=probe.name),))
     texts = f"{run.reason} {run.ended} {compose.summarize(run, stored.read(run, directory))}"
     for command in ("invoke exec", "invoke heal", "invoke checkup"):

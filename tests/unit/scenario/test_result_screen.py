@@ -94,9 +94,15 @@ def test_the_users_service_is_first_and_checkup_is_next(
     samples = {
         ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests(),
         ProbeInfo("watch", "Watch", 0.1, "watch", "kept"): requests(),
-        ProbeInfo("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(
-            range(200, 245)
-        ),
+        ProbeInfo(
+            "own-shop-web",
+            "shop/web:8080/ from pods",
+            0.1,
+            "service",
+            "new",
+            target="shop/web:8080/",
+            service="shop/web",
+        ): requests(range(200, 245)),
     }
     figures = tuple(
         outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()

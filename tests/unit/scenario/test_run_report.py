@@ -21,7 +21,6 @@ from kubedrill.results import history, live, run_files
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario import runner
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import shell
 from kubedrill.system.locks import lock_cluster
 
 world = run_world.world  # a fixture

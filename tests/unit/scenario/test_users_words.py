@@ -45,10 +45,11 @@ def test_a_period_and_a_timed_state() -> None:
     ["lab-worker-1-backup", "lab-worker-1.shop.svc", "lab-load-balancers", "db.lab-worker-1"],
 )
 def test_a_name_that_resembles_a_node(name: str) -> None:
-    assert words.shorten_nodes(RUN, f"{name} left lab-worker-1.") == f"{name} left worker-1."
+    assert words.name_nodes(RUN, f"{name}, lab-worker-1") == f"{name}, worker-1"
 
 
-def test_the_commands_and_nodes_in_a_drill(world: World) -> None:
+@pytest.mark.parametrize("is_users", [True, False])
+def test_the_commands_and_nodes_in_a_drill(world: World, is_users: bool) -> None:
     node = f"{world.cluster.spec.name}-worker-1"
     text = f"ssh {node} failed; the script ran: kubectl get pods"
 
@@ -61,7 +62,7 @@ def test_the_commands_and_nodes_in_a_drill(world: World) -> None:
     run, directory = runner.run(
         drill, world.cluster, Console(), parts=world.parts, is_cluster_temporary=True
     )
-    run = replace(run, recorded=replace(run.recorded, is_users=True))
+    run = replace(run, recorded=replace(run.recorded, is_users=is_users))
     summary = compose.summarize(run, stored.read(run, directory))
     assert summary.sentence == f"expected: {node} works; saw: {text}"
     assert text in summary.notes

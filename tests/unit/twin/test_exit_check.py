@@ -155,7 +155,7 @@ def test_a_source_that_names_its_own_hosts_gets_a_twin_without_them(tmp_path: Pa
     twin = make_twin(source, tmp_path)
 
     require_no_source_address(twin)
-    changes = "\n".join(twin.imported.changes)
+    changes = "\n".join(twin.imported.list_remarks())
     for setting in ("peer-cert-allowed-cn", "host-whitelist", "after log in the Corefile"):
         assert setting in changes
 

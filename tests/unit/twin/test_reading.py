@@ -125,7 +125,7 @@ def test_one_worker_of_each_kind(source: SourceCluster, tmp_path: Path) -> None:
         ("b", ()),
         (None, ("gpu:NoSchedule",)),
     ]
-    assert "hand edits of 1 kubelet of 8" in spec.imported.unread[0]
+    assert "hand edits of 1 kubelet of 8" in spec.imported.unread[0].text
 
 
 def test_the_number_of_kinds_is_limited(source: SourceCluster, tmp_path: Path) -> None:
@@ -151,7 +151,7 @@ def test_an_external_etcd_is_unread(source: SourceCluster, tmp_path: Path) -> No
     source.pods = [pod for pod in source.pods if pod["metadata"]["labels"]["component"] != "etcd"]
     spec = source.twin(tmp_path)
     assert spec.etcd == "external"
-    assert spec.imported.unread == (
+    assert tuple(part.text for part in spec.imported.unread) == (
         "the settings of etcd, which is external and has no mirror pods",
     )
 
@@ -175,8 +175,8 @@ def test_a_missing_permission_leaves_its_part_out(
     source.forbidden = [path]
     spec = source.twin(tmp_path)
     (unread,) = spec.imported.unread
-    assert part in unread
-    assert f"not read: {unread}" in spec.imported.changes
+    assert part in unread.text
+    assert f"not read: {unread.text}" in spec.imported.list_remarks()
     assert spec.control_planes == 3
     assert all(edit.survives for of_node in spec.imported.edits.values() for edit in of_node)
     assert not omissions.find_untested_edits(spec)
@@ -204,7 +204,7 @@ def test_a_file_that_the_api_cannot_give_is_added_by_the_user(
         {"name": "audit", "hostPath": {"path": "/srv/audit"}}
     )
     assert "the API cannot give /srv/audit/policy.yaml" in str(
-        source.twin(tmp_path).imported.changes
+        source.twin(tmp_path).imported.list_remarks()
     )
 
     (tmp_path / "policy.yaml").write_text("rules: []")
@@ -222,4 +222,6 @@ def test_a_changed_probe_is_named(
 ) -> None:
     probe = {"failureThreshold": failures, "periodSeconds": 10, "timeoutSeconds": 15}
     source.container("a", "etcd")["livenessProbe"] = probe
-    assert ("liveness probe of etcd" in str(source.twin(tmp_path).imported.changes)) == is_named
+    assert (
+        "liveness probe of etcd" in str(source.twin(tmp_path).imported.list_remarks())
+    ) == is_named

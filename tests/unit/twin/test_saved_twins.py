@@ -85,7 +85,7 @@ def test_saving_replaces_nothing(source: SourceCluster, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "error"),
     [
-        ("format: 1", "format: 2", "reads format 1"),
+        ("format: 2", "format: 3", "reads up to format 2"),
         ("value: 50", "value: 50\n    survive: true", "unknown key 'workers.1.edits.1.survive'"),
         ("value: 50", "survives: true", "only an edit with a value can survive"),
         ("component: kubelet", "component: etcd", "the kubelet has fields"),
