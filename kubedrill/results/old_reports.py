@@ -1,7 +1,8 @@
 """Migrate report.json and the samples of a run, when they are loaded.
 
 In format 1, keys were added over time, and some values are only in sentences. Format 2 may lack
-gaps and bounds. The words of a report are never changed, since they hold the user's names.
+gaps, bounds and the targets of probes. The words of a report are never changed, since they hold the
+user's names.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from kubedrill.results import old_rehearsals, old_requirements
-from kubedrill.results.run import Sample
+from kubedrill.results.run import USER_PROBE_PREFIX, Sample
 from kubedrill.system import formats
 
 FORMAT = 3
@@ -27,6 +28,11 @@ _INVENTED_FAILURE = "the pod's own node is down"
 # The excuse for a limit that was met only because the fault missed the Service.
 _NOT_HIT_EXCUSE = "the drill hit none of its pods"
 _HTTP_ERROR = re.compile(r"answered\s(\d+)")
+_USER_PROBE_TITLE = re.compile(r"(.*) from (pods|your machine|this \w+)")
+# NAMESPACE/NAME:slow is the label of a slow request in a rehearsal, and names no port.
+_SERVICE_ADDRESS = re.compile(
+    r"([a-z0-9-]+/[a-z0-9-]+)(:(?!slow\d*$)[a-z0-9-]+(:grpc)?)?(/\S*)?( \(\d+\))?"
+)
 
 
 def migrate(report: dict[str, Any]) -> None:
@@ -60,6 +66,8 @@ def _migrate_to_format_2(report: dict[str, Any]) -> None:
 
 
 def _migrate_to_format_3(report: dict[str, Any]) -> None:
+    for probe in report.get("lanes", ()):
+        _add_target(probe)
     for figures in report.get("figures", ()):
         if not figures.get("gaps"):
             figures["gaps"] = [_build_uncounted_gap(*window) for window in figures["windows"]]
@@ -86,6 +94,13 @@ def migrate_samples(samples: Iterable[Sample]) -> Iterator[Sample]:
             yield replace(sample, detail=f"returned {http_error[1]}")
         elif sample.detail != _INVENTED_FAILURE:
             yield sample
+
+
+def _add_target(probe: dict[str, Any]) -> None:
+    title = _USER_PROBE_TITLE.fullmatch(probe["title"])
+    if title and probe["name"].startswith(USER_PROBE_PREFIX):
+        address = _SERVICE_ADDRESS.fullmatch(title[1])
+        probe.update(target=title[1], service=address[1] if address else "")
 
 
 def _migrate_sentences(run: dict[str, Any]) -> None:

@@ -20,7 +20,7 @@ from kubedrill.config.foreign.translation import (
     find_ipv4_subnet,
     format_key_path,
 )
-from kubedrill.config.value_types import did_you_mean
+from kubedrill.config.value_types import did_you_mean, suggest_similar
 from kubedrill.errors import InvalidSpec
 
 _V1BETA3 = "kubeadm.k8s.io/v1beta3"
@@ -340,6 +340,4 @@ def _unknown_field_error(translation: Translation, part: Part, field: str) -> In
 def _suggest_field(field: str) -> str:
     if field in _KNOWN_FIELDS:
         return "; it belongs at another place"
-    hint = did_you_mean(field, _KNOWN_FIELDS)
-    # Keep "did you mean ...?", but not the alternative, a list of all known fields.
-    return hint if hint.endswith("?") else ""
+    return suggest_similar(field, _KNOWN_FIELDS)

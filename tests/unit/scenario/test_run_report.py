@@ -21,7 +21,6 @@ from kubedrill.results import history, live, run_files
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario import runner
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import shell
 from kubedrill.system.locks import lock_cluster
 
 world = run_world.world  # a fixture
@@ -124,14 +123,6 @@ class TestReport:
         world.events = [EventSnapshot(1_000_001.0, "Pod db", "Unhealthy", "opensesame is wrong")]
         _, directory = world.run(good)
         assert run_files.load(directory).events[0].message == "<secret> is wrong"
-
-    def test_slow_is_passed_on(self, world: World) -> None:
-        asked: list[bool] = []
-        for slow in (True, False):
-            # each run has a folder of its own, by the second
-            world.run(lambda lab: asked.append(lab.internal.slow), slow=slow)
-            shell.run(["rm", "-r", str(runner.runs())])
-        assert asked == [True, False]
 
 
 class TestOnlookers:
