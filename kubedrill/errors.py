@@ -11,7 +11,7 @@ _API_REJECTION = re.compile(r'^(Error from server|The \S+ "[^"]*" is invalid: ).
 # Number of lines from the end of a failed command's output that its error shows.
 _EVIDENCE_LINES = 15
 # A suggestion (`todo`) for errors about features that work only if the nodes are containers.
-USE_CONTAINERS_HINT = "use a cluster of containers instead: invoke up --name OTHER"
+USE_CONTAINERS_HINT = "use a cluster of containers instead: kubedrill up --name OTHER"
 
 # Not a ContextVar: the threads of a drill must see it, too.
 _omits_cluster_hints = False

@@ -142,7 +142,7 @@ def stop_and_start_docker(lab: Lab) -> None:
         dockerd.stop_docker()
         lab.fact("Docker: off after", f"{lab.now() - began_at:.1f} s")
         lab.hold(seconds=2)
-        lab.say("start Docker (invoke setup): it restarts the containers that ran before")
+        lab.say("start Docker (kubedrill setup): it restarts the containers that ran before")
         started_at = lab.from_now()
         start_timestamp = time.time()
         dockerd.ensure_docker()
@@ -185,7 +185,9 @@ def _switch_off_and_on(lab: Lab, event: str, fault: PowerOff) -> None:
     with lab.fault(fault, role="all nodes"):
         lab.fact(f"{event}: all off after", f"{lab.now() - began_at:.1f} s")
         lab.hold(seconds=2)
-        lab.say("start the load balancer, then the control planes, then the workers (invoke start)")
+        lab.say(
+            "start the load balancer, then the control planes, then the workers (kubedrill start)"
+        )
         started_at = lab.from_now()
         start_timestamp = time.time()
         lifecycle.start(lab.cluster, _EventLogConsole(lab))

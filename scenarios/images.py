@@ -304,11 +304,11 @@ def _await_rollout(
 
 
 def _build_and_load(lab: Lab) -> None:
-    """Build the missing image from a serving pod's program, and load it as `invoke load` does."""
+    """Build the missing image from a serving pod's program, and load it as `load` does."""
     lab.say(
         "repair it without a registry: build the image on your machine, and load it on every node"
     )
-    lab.command(f"invoke load hello-2.tar --name {lab.cluster.spec.name}")
+    lab.command(f"kubedrill load hello-2.tar --name {lab.cluster.spec.name}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
         archive = _build_archive(lab, MISSING_IMAGE, Path(directory))
         load.archive(archive, lab.cluster.nodes)

@@ -94,7 +94,7 @@ def assume_room_to_grow(lab: Lab) -> None:
     has_room = min(spec.control_planes, spec.workers) < FULL_SIZE
     detail = f"{spec.control_planes}+{spec.workers}"
     if not has_room:
-        detail += "; on another cluster: invoke scenario scale --fresh"
+        detail += "; on another cluster: kubedrill scenario scale --fresh"
     lab.assume_true(
         f"the cluster has fewer than {FULL_SIZE} control planes or workers", has_room, detail
     )
@@ -196,7 +196,7 @@ def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: boo
 
 
 class _Resizer:
-    """Adds and removes nodes like `invoke add-node` and `remove-node`, and updates `lab.cluster`.
+    """Adds and removes nodes like `add-node` and `remove-node`, and updates `lab.cluster`.
 
     `drained` and `balanced` are as in `scale`.
 
@@ -257,7 +257,7 @@ class _Resizer:
     def _add_node(self, *, control_plane: bool) -> None:
         lab = self._lab
         flag = " --control-plane" if control_plane else ""
-        lab.command(f"invoke add-node{flag} --name {self._old_spec.name}")
+        lab.command(f"kubedrill add-node{flag} --name {self._old_spec.name}")
         lab.from_now()
         lab.cluster = scaling.add(
             self._platform, lab.cluster, self._console, control_plane=control_plane
@@ -278,7 +278,7 @@ class _Resizer:
         is_plane = short_name.startswith("control-plane")
         if is_plane and self.first_plane_removal_at is None:
             self.first_plane_removal_at = lab.now()
-        lab.command(f"invoke remove-node {node} --name {self._old_spec.name}")
+        lab.command(f"kubedrill remove-node {node} --name {self._old_spec.name}")
         with contextlib.ExitStack() as stack:
             # The negative control makes the node unreachable while the load balancer still uses it.
             if is_plane and not self._balanced:

@@ -199,7 +199,7 @@ def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: floa
 
 
 def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
-    """Require that `invoke components NODE` finds a DaemonSet behind each component.
+    """Require that `kubedrill components NODE` finds a DaemonSet behind each component.
 
     That command knows nothing of this drill.
     """
@@ -211,7 +211,7 @@ def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
     count = starters.count("DaemonSet")
     are_all_hosted = count == len(starters) and count == len(hosted.COMPONENTS)
     lab.require(
-        "`invoke components` finds each started by a DaemonSet",
+        "`kubedrill components` finds each started by a DaemonSet",
         are_all_hosted,
         f"{count} of {len(starters)}",
     )

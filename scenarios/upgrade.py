@@ -56,7 +56,7 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     console = Console()
     assume_safe_checkpoint(lab, platform)
     with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
-        lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
+        lab.command(f"kubedrill checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
         # As with a killed node, the loss of memory is part of the drill.
         checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console, delete_data=True)
         try:
@@ -146,8 +146,8 @@ def assume_safe_checkpoint(lab: Lab, platform: cluster.Platform) -> None:
     old_checkpoints = checkpoints.listed(platform.provider, spec.name)
     has_old_checkpoint = any(checkpoint.name == CHECKPOINT for checkpoint in old_checkpoints)
     advice = (
-        f"{CHECKPOINT} exists; restore it: invoke restore {CHECKPOINT} --name {spec.name}; "
-        f"then remove it: invoke checkpoint --remove {CHECKPOINT} --name {spec.name}"
+        f"{CHECKPOINT} exists; restore it: kubedrill restore {CHECKPOINT} --name {spec.name}; "
+        f"then remove it: kubedrill checkpoint --remove {CHECKPOINT} --name {spec.name}"
     )
     lab.assume_true(
         "no checkpoint of an earlier drill is left",
@@ -206,7 +206,7 @@ def run_pods(lab: Lab, replicas: int, linger: str) -> None:
 
 
 def try_to_skip_a_minor(lab: Lab, platform: cluster.Platform, old_minor: str) -> None:
-    """Check that `invoke upgrade` and kubeadm refuse to skip a minor, and change nothing."""
+    """Check that `kubedrill upgrade` and kubeadm refuse to skip a minor, and change nothing."""
     plane = lab.control_planes()[0]
     old_state = _read_upgradable_state(lab)
     skipping_minor = versions.next_minor(versions.next_minor(old_minor))
@@ -237,7 +237,7 @@ def interrupt_the_upgrade(lab: Lab, platform: cluster.Platform, version: str) ->
     node_versions = {node.name: node.kubernetes for node in report.nodes}
     node_details = [f"{name}: {node_versions[name]}" for name in names(nodes)]
     lab.require(
-        "half-way, `invoke status` reports the unfinished upgrade",
+        "half-way, `kubedrill status` reports the unfinished upgrade",
         not report.healthy and f"on its way to {versions.parse(version)}" in report.kubernetes,
         f"{report.kubernetes}; {', '.join(node_details)}",
     )
@@ -260,7 +260,7 @@ def require_complete_upgrade(lab: Lab, upgraded_cluster: Cluster, version: str) 
     _require_new_images(lab, version, has_kube_proxy=upgraded_cluster.spec.has_kube_proxy)
     report = status.cluster_status(upgraded_cluster)
     lab.require(
-        f"`invoke status` reports a healthy cluster with {version}",
+        f"`kubedrill status` reports a healthy cluster with {version}",
         report.healthy and report.kubernetes == version,
         f"{report.kubernetes}, API: {report.api}",
     )
@@ -288,7 +288,7 @@ def collect_logs_unless_passed(lab: Lab) -> None:
 def _run_upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: str) -> Cluster:
     name = lab.cluster.spec.name
     target = versions.parse(version)
-    lab.command(f"invoke upgrade --to {target} --name {name}")
+    lab.command(f"kubedrill upgrade --to {target} --name {name}")
 
     def await_node(node: Node) -> None:
         lab.expect(
@@ -310,14 +310,14 @@ def _run_upgrade(lab: Lab, platform: cluster.Platform, console: Console, version
 def _require_refusal_by_kubedrill(
     lab: Lab, platform: cluster.Platform, old_minor: str, skipping_minor: str
 ) -> None:
-    lab.command(f"invoke upgrade --to {skipping_minor} --name {lab.cluster.spec.name}")
+    lab.command(f"kubedrill upgrade --to {skipping_minor} --name {lab.cluster.spec.name}")
     reason = "the upgrade was not refused"
     try:
         upgrades.upgrade(platform, lab.cluster, skipping_minor, Console())
     except InvalidSpec as error:
         reason = error.what
     lab.require(
-        f"`invoke upgrade` refuses to go from {old_minor} to {skipping_minor}",
+        f"`kubedrill upgrade` refuses to go from {old_minor} to {skipping_minor}",
         "more than one minor version" in reason,
         reason,
     )
@@ -363,8 +363,8 @@ def _restore_checkpoint(lab: Lab, platform: cluster.Platform, console: Console) 
     name = lab.cluster.spec.name
     lab.monitor.stop()
     lab.command(
-        f"invoke restore {CHECKPOINT} --name {name}; "
-        f"invoke checkpoint --remove {CHECKPOINT} --name {name}"
+        f"kubedrill restore {CHECKPOINT} --name {name}; "
+        f"kubedrill checkpoint --remove {CHECKPOINT} --name {name}"
     )
     whole_cluster.put_back(platform.provider, name, CHECKPOINT, console)
 

@@ -1,4 +1,4 @@
-"""The option `--counts` of a plain `invoke test`: progress in place of dots,
+"""The option `--counts` of a plain `kubedrill test`: progress in place of dots,
 and a file of totals.
 """
 

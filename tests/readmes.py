@@ -21,7 +21,7 @@ class Section:
         code: lines of its indented blocks, without comments.
         rows: the first cell of each row of its tables, as the names in it.
         cells: the code in all other cells of its tables.
-        commands: what its text calls: `invoke up`.
+        commands: what its text calls: `kubedrill up`.
         figures: what it counts and when: numbers with a point or of three digits, and dates. Small
             ones may be words.
     """

@@ -36,7 +36,7 @@ def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None
             "with the tool that installed it"
         )
     raise KubedrillError(
-        f"{cluster.spec.name} has a metrics-server that `invoke addons` did not install; "
+        f"{cluster.spec.name} has a metrics-server that `kubedrill addons` did not install; "
         "nothing was changed",
         evidence=existing_objects,
         todo=[advice],

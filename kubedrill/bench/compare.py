@@ -1,4 +1,4 @@
-"""Save the results of `invoke bench` as JSON, and compare two sets of results.
+"""Save the results of `kubedrill bench` as JSON, and compare two sets of results.
 
 A figure's "spread" is the range from its lowest to its highest value. Two figures differ if their
 spreads do not overlap, and each has at least three values.
@@ -99,7 +99,7 @@ def build_unwritable_error(file: Path, why: str) -> KubedrillError:
     return KubedrillError(
         f"figures cannot be written to {file}",
         evidence=[why],
-        todo=["choose a file in one of your own directories: invoke bench --json FILE"],
+        todo=["choose a file in one of your own directories: kubedrill bench --json FILE"],
     )
 
 
@@ -118,9 +118,9 @@ def load(file: Path) -> Bench:
         return Bench(machine, figures, missing)
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise KubedrillError(
-            f"{file} holds no figures of `invoke bench --json`",
+            f"{file} holds no figures of `kubedrill bench --json`",
             evidence=[f"{type(error).__name__}: {error}"],
-            todo=[f"measure again, with the old revision: invoke bench --json {file}"],
+            todo=[f"measure again, with the old revision: kubedrill bench --json {file}"],
         ) from error
 
 

@@ -1,4 +1,4 @@
-"""The data types of `invoke bench`, and helpers that take and combine measurements."""
+"""The data types of `kubedrill bench`, and helpers that take and combine measurements."""
 
 from __future__ import annotations
 

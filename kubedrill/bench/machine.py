@@ -1,4 +1,4 @@
-"""Describe the machine, Docker daemon and kubedrill revision on which `invoke bench` runs."""
+"""Describe the machine, Docker daemon and kubedrill revision on which `kubedrill bench` runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Take the measurements of `invoke bench`, one group at a time."""
+"""Take the measurements of `kubedrill bench`, one group at a time."""
 
 from __future__ import annotations
 
@@ -325,7 +325,7 @@ def _read_sizes(control_plane: Node) -> dict[str, float]:
         raise KubedrillError(
             f"not all sizes could be measured on {control_plane.name}",
             evidence=[f"not found: {name}" for name in missing],
-            todo=["check its control plane: invoke components"],
+            todo=["check its control plane: kubedrill components"],
         )
     return {name: size for name, size in sizes.items() if size is not None}
 

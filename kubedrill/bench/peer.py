@@ -1,4 +1,4 @@
-"""Benchmark kubedrill against another tool, the "peer": `invoke bench --peer kind`.
+"""Benchmark kubedrill against another tool, the "peer": `kubedrill bench --peer kind`.
 
 The two tools are measured alternately, so that disturbances of the machine affect both alike.
 """

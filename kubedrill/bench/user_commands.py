@@ -1,4 +1,4 @@
-"""Run kubedrill's commands for `invoke bench` as a user does: each in a new process.
+"""Run kubedrill's commands for `kubedrill bench` as a user does: each in a new process.
 
 The measured times then include the start of the interpreter and its imports, which users also wait
 for, and which the times of other tools include, too. The commands get a temporary kubeconfig, so
@@ -131,7 +131,7 @@ def require_no_other_cluster(provider: Provider) -> None:
             "but the benchmark needs this name for its own clusters",
             evidence=["a killed benchmark left it, or it is yours; nothing was changed"],
             todo=[
-                f"see: invoke status --name {NAME}",
-                f"if it is not needed: invoke down --name {NAME}",
+                f"see: kubedrill status --name {NAME}",
+                f"if it is not needed: kubedrill down --name {NAME}",
             ],
         )

@@ -1,4 +1,4 @@
-"""Prepare "bare" nodes, on which a learner installs Kubernetes by hand: `invoke up --bare`.
+"""Prepare "bare" nodes, on which a learner installs Kubernetes by hand: `kubedrill up --bare`.
 
 Ordinary kubeadm tutorials must work there, although the nodes are containers and may have no
 internet access.

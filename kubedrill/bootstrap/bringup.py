@@ -1,4 +1,4 @@
-"""The main sequence of `invoke up`: boot nodes, run kubeadm on them, and wait for a Ready cluster.
+"""The main sequence of `up`: boot nodes, run kubeadm on them, and wait for a Ready cluster.
 
 To save time, most steps start their work in a thread pool and return. A later step waits for the
 results that it needs.

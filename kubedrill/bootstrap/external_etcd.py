@@ -172,8 +172,8 @@ def _lost_ca_error(node: Node, cluster: str) -> KubedrillError:
     return KubedrillError(
         f"the key of etcd's CA was on {node.name} alone: a new member gets no certificate",
         todo=[
-            f"restore a checkpoint: invoke restore NAME --name {cluster}",
-            f"or remove the cluster, and create it again: invoke down --name {cluster}",
+            f"restore a checkpoint: kubedrill restore NAME --name {cluster}",
+            f"or remove the cluster, and create it again: kubedrill down --name {cluster}",
         ],
     )
 

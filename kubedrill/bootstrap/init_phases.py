@@ -1,4 +1,4 @@
-"""Commands that run `kubeadm init` in pieces, so that `invoke up` can overlap them.
+"""Commands that run `kubeadm init` in pieces, so that `kubedrill up` can overlap them.
 
 A plain `kubeadm init` runs its phases one after another, and limits itself to five API requests a
 second after a burst of ten. kubedrill runs each of kubeadm's phases once, but in this order:

@@ -106,7 +106,7 @@ def await_no_kubeadm(
             todo=[
                 (
                     "wait until it ends, or end it: "
-                    f"invoke exec {node.name} 'pkill -x kubeadm' --name {cluster_name}"
+                    f"kubedrill exec {node.name} 'pkill -x kubeadm' --name {cluster_name}"
                 ),
                 then,
             ],

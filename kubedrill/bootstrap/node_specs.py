@@ -1,4 +1,4 @@
-"""Describe the nodes that `invoke up` creates: their images, resources and configuration files."""
+"""Describe the nodes that `up` creates: their images, resources and configuration files."""
 
 from __future__ import annotations
 
@@ -258,7 +258,7 @@ def images_for_pods(built: Built, image: str) -> NodeImages:
     """Return the images for nodes that are pods: one image, which contains the store.
 
     Args:
-        image: the name by which the host cluster pulls it; '' for the one that `invoke build
+        image: the name by which the host cluster pulls it; '' for the one that `kubedrill build
             --pod-image` gives it.
     """
     if not image:

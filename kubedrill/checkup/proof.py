@@ -55,7 +55,7 @@ def choose_node_to_drain(target: Workload, *, delete_data: bool = False) -> str:
 
 
 def _build_unmovable_error(target: Workload, why: str) -> KubedrillError:
-    measure = "invoke measure --service NAMESPACE/NAME:PORT/PATH"
+    measure = "kubedrill measure --service NAMESPACE/NAME:PORT/PATH"
     return KubedrillError(
         f"{target} {why}, so a drain does not move its pods; nothing was changed",
         todo=[f"measure it during an update instead: {measure}"],

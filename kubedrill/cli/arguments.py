@@ -276,7 +276,7 @@ class _TaskReader:
         if has_no_value or is_value_a_flag or is_bad_number:
             usage = f"{to_flag(argument.names[0])} {help_texts.find_placeholder(task, argument)}"
             raise build_refusal(
-                f"{flag} needs a value: {usage}", f"see: invoke {task.typed_name} --help"
+                f"{flag} needs a value: {usage}", f"see: kubedrill {task.typed_name} --help"
             )
 
     def _take_json_output(self, task: CommandTask) -> bool:

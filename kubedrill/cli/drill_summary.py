@@ -135,7 +135,7 @@ class Summary:
         for line in ("", *format_summary(drills)):
             self._console.line(line)
         if self._console.on_terminal and any(drill.report for drill in drills):
-            self._console.line("to open the reports: invoke report --list")
+            self._console.line("to open the reports: kubedrill report --list")
 
 
 def pytest_configure(config: pytest.Config) -> None:

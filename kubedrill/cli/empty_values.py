@@ -27,7 +27,7 @@ def require_no_empty_values(program: Program) -> None:
                 continue
             if task.is_word(name):
                 problem = f"{task.typed_name} got an empty {find_placeholder(task, argument)}"
-                raise build_refusal(problem, f"see: invoke {task.typed_name} --help")
+                raise build_refusal(problem, f"see: kubedrill {task.typed_name} --help")
             flag = to_flag(argument.names[0])
             raise build_refusal(f"{flag} is empty", "give it a value, or leave it out")
 

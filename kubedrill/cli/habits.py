@@ -66,17 +66,19 @@ _REJECTED_PHRASES = {
     "checkpoint": ("snapshot",),
     "--print-completion-script": ("completion",),
 }
-_BEGIN_LAB_ADVICE = "to begin a lab, which undoes the open one: invoke course --break"
+_BEGIN_LAB_ADVICE = "to begin a lab, which undoes the open one: kubedrill course --break"
 # Words that learners type instead of a flag of `course`, each with advice. No lab or lesson has
 # such a name.
 ADVICE_BY_COURSE_WORD = {
     **dict.fromkeys(("start", "begin", "break", "next"), _BEGIN_LAB_ADVICE),
-    **dict.fromkeys(("list", "ls", "lab", "labs"), "to see all labs: invoke course --list"),
-    **dict.fromkeys(("undo", "reset"), "to undo the open lab: invoke course --undo"),
-    "check": "to check the open lab: invoke course --check",
-    "exam": "to begin an exam, or to see the open one: invoke course --exam",
-    "hint": "for a hint: invoke course --hint",
-    "solution": "to see the solution, after which the lab does not count: invoke course --solution",
+    **dict.fromkeys(("list", "ls", "lab", "labs"), "to see all labs: kubedrill course --list"),
+    **dict.fromkeys(("undo", "reset"), "to undo the open lab: kubedrill course --undo"),
+    "check": "to check the open lab: kubedrill course --check",
+    "exam": "to begin an exam, or to see the open one: kubedrill course --exam",
+    "hint": "for a hint: kubedrill course --hint",
+    "solution": (
+        "to see the solution, after which the lab does not count: kubedrill course --solution"
+    ),
 }
 # Maps flags of other tools to kubedrill's flags.
 _OUR_FLAG_BY_FOREIGN_FLAG = {
@@ -142,7 +144,7 @@ def _build_course_word_error(word: str, arguments: Sequence[str]) -> ParseError:
     """Return the error for a word that was typed as a command, but is a flag of `course`."""
     todo = advise_course_flag(word, arguments)
     if word == "check":
-        todo.append("to check manifests or a cluster for causes of downtime: invoke checkup")
+        todo.append("to check manifests or a cluster for causes of downtime: kubedrill checkup")
     return build_refusal(f"there is no command '{word}'", *todo)
 
 
@@ -199,7 +201,7 @@ def advise_course_flag(word: str, rest: Sequence[str]) -> list[str]:
         arguments = arguments[1:]
     if word == "exam" and ("check" in arguments or "--check" in arguments):
         arguments = [argument for argument in arguments if argument not in ("check", "--check")]
-        command = shlex.join(["invoke", "course", "--exam", "--check", *arguments])
+        command = shlex.join(["kubedrill", "course", "--exam", "--check", *arguments])
         return [f"to hand in the exam: {command}"]
     return [f"{ADVICE_BY_COURSE_WORD[word]} {shlex.join(arguments)}".strip()]
 
@@ -252,19 +254,21 @@ def build_unknown_command_error(
         after: the preceding command on the line, if any. The word may be meant as its argument.
     """
     guesses = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
-    advice = [f"did you mean: invoke {guess}" for guess in guesses]
+    advice = [f"did you mean: kubedrill {guess}" for guess in guesses]
     if after == "down" and word and not is_mistyped(word, commands):
-        advice = [f"to delete that cluster: invoke down --name {shlex.quote(word)}"]
+        advice = [f"to delete that cluster: kubedrill down --name {shlex.quote(word)}"]
     if after in ("checkup", "rehearse") and word and Path(word).exists():
-        advice = [f"for files: invoke {after} --filename {shlex.quote(word)}"]
+        advice = [f"for files: kubedrill {after} --filename {shlex.quote(word)}"]
     if after:
         return build_refusal(
             f"{after} does not expect '{word}'",
             *advice,
-            f"see its arguments: invoke {after} --help",
+            f"see its arguments: kubedrill {after} --help",
         )
     if word == "kubectl":
-        advice = ["run kubectl itself, or in a node: invoke exec control-plane-1 kubectl get nodes"]
+        advice = [
+            "run kubectl itself, or in a node: kubedrill exec control-plane-1 kubectl get nodes"
+        ]
     return build_refusal(
         f"there is no command '{word}'", *advice, f"see all commands: {program()} help"
     )
@@ -308,9 +312,9 @@ def build_unknown_flag_error(flag: str, command: str, flags: Collection[str]) ->
     if flag == "--nodes" and guesses == ["--workers"]:
         advice = ["count them by role: --control-planes 1 --workers 2"]
     if command == "start" and flag in _OUR_FLAG_BY_FOREIGN_FLAG and not guesses:
-        advice = ["to create a cluster: invoke up"]
+        advice = ["to create a cluster: kubedrill up"]
     if command == "exec" and flag in ("-i", "-t"):
-        advice = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
+        advice = ["it needs none for input or a terminal. For a shell: kubedrill shell NODE"]
     if command == "scenario" and flag in ("--limit", "--tags", "--inventory", "--extra-vars"):
         advice = [f'to pass it to a playbook, write: --arguments="{flag} VALUE"']
     if flag == "--dry-run":
@@ -318,5 +322,5 @@ def build_unknown_flag_error(flag: str, command: str, flags: Collection[str]) ->
     if guesses == ["--json"] and flag in _OUR_FLAG_BY_FOREIGN_FLAG:
         return build_refusal(f"{command} prints only text and JSON", "did you mean: --json")
     return build_refusal(
-        f"{command} has no flag {flag}", *advice, f"see its flags: invoke {command} --help"
+        f"{command} has no flag {flag}", *advice, f"see its flags: kubedrill {command} --help"
     )

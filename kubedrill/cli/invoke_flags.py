@@ -76,7 +76,7 @@ def _require_valid_config_flag(program: Program) -> None:
         raise build_refusal(
             "-f and --config name a file with Invoke's own settings here, "
             f"and {config_file} is none",
-            "create a cluster from a file: invoke up --config FILE",
+            "create a cluster from a file: kubedrill up --config FILE",
             "other commands take the cluster's name: --name NAME",
         )
 
@@ -142,7 +142,7 @@ def _require_no_cluster_as_command(program: Program) -> None:
         if first.name == "down" and uses_default_cluster and needs_cluster:
             raise build_refusal(
                 f"'{second.name}' is a command, which cannot follow down",
-                f"to delete a cluster of that name: invoke down --name {second.name}",
+                f"to delete a cluster of that name: kubedrill down --name {second.name}",
             )
 
 

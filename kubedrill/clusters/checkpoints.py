@@ -1,4 +1,4 @@
-"""Save a whole cluster, and restore it: `invoke checkpoint`, `invoke restore`.
+"""Save a whole cluster, and restore it: `kubedrill checkpoint`, `kubedrill restore`.
 
 The disks of all nodes are copied while the cluster is stopped.
 """
@@ -67,7 +67,7 @@ def create(
     node_data.require_allowed(
         volatile.list_losses(cluster),
         "stopping the nodes",
-        f"invoke checkpoint {name} --name {cluster_name}",
+        f"kubedrill checkpoint {name} --name {cluster_name}",
         console,
         allowed=delete_data,
         todo=["a checkpoint has only disks: first copy what you need out of memory"],
@@ -94,7 +94,7 @@ def _require_unused_name(store: CheckpointStore, cluster_name: str, name: str) -
             todo=[
                 "use another name",
                 "or remove the old one first: "
-                f"invoke checkpoint --remove {name} --name {cluster_name}",
+                f"kubedrill checkpoint --remove {name} --name {cluster_name}",
             ],
         )
 
@@ -110,8 +110,8 @@ def _require_healthy(cluster: Cluster) -> None:
             f"{health.summary}",
             evidence=[f"{node.name}: {node.kubernetes}" for node in health.nodes],
             todo=[
-                f"see: invoke status --name {name}",
-                f"or save it as it is, but stop it first: invoke stop --name {name}",
+                f"see: kubedrill status --name {name}",
+                f"or save it as it is, but stop it first: kubedrill stop --name {name}",
             ],
         )
 
@@ -202,7 +202,7 @@ def remove(provider: Provider, cluster: Cluster, name: str) -> None:
         raise NotFound(
             f"there is no checkpoint '{name}' of {cluster_name}",
             evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
-            todo=[f"invoke checkpoint --list --name {cluster_name}"],
+            todo=[f"kubedrill checkpoint --list --name {cluster_name}"],
         )
 
 
@@ -212,7 +212,9 @@ def _start(cluster: Cluster, console: Reporter) -> None:
         lifecycle.start_and_wait(cluster, console)
     except KeyboardInterrupt:
         name = cluster.spec.name
-        console.say(f"interrupted while {name} was starting; to finish: invoke start --name {name}")
+        console.say(
+            f"interrupted while {name} was starting; to finish: kubedrill start --name {name}"
+        )
         raise
 
 
@@ -250,7 +252,7 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
         raise NotFound(
             f"there is no checkpoint '{name}' of {cluster_name}",
             evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
-            todo=[f"create one with: invoke checkpoint {name} --name {cluster_name}"],
+            todo=[f"create one with: kubedrill checkpoint {name} --name {cluster_name}"],
         )
     return cluster
 

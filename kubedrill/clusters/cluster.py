@@ -203,7 +203,7 @@ class Cluster:
         raise NotFound(
             f"the cluster {self.spec.name} has no node '{name}'",
             evidence=[f"nodes: {', '.join(node.name for node in self.nodes)}"],
-            todo=[f"see: invoke status --name {self.spec.name}"],
+            todo=[f"see: kubedrill status --name {self.spec.name}"],
         )
 
     def running(self) -> tuple[Node, ...]:
@@ -224,7 +224,7 @@ class Cluster:
         if self.awaits_manual_install:
             command = record.resume_command(self.spec.name, "install", "")
         else:
-            command = f"invoke up --name {self.spec.name}"
+            command = f"kubedrill up --name {self.spec.name}"
         raise NotFound(
             f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {command}"]
         )
@@ -302,7 +302,7 @@ def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) ->
     if create:
         # Do not suggest creating a cluster with an invalid name.
         with contextlib.suppress(ValueError):
-            advice = f"create it: invoke up --name {valid_name(name)}"
+            advice = f"create it: kubedrill up --name {valid_name(name)}"
             todo.append(f"or {advice}" if todo else advice)
     return NotFound(
         f"there is no cluster '{name}'",
@@ -322,7 +322,7 @@ def addresses(provider: Provider, name: str) -> network.Addresses:
     if node_network is None:
         raise KubedrillError(
             f"the network of {name} is missing",
-            todo=[f"remove the rest: invoke down --name {name}"],
+            todo=[f"remove the rest: kubedrill down --name {name}"],
         )
     return network.Addresses(IPv4Network(node_network.subnet))
 

@@ -1,4 +1,4 @@
-"""Remove a cluster and everything that belongs to it: `invoke down`."""
+"""Remove a cluster and everything that belongs to it: `kubedrill down`."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _remove_from_kubeconfig(name: str, console: Reporter) -> bool:
         raise KubedrillError(
             f"the nodes of {name} are removed, but not its kubeconfig entry: {error.what}",
             evidence=error.evidence,
-            todo=[*error.todo, f"then: invoke down --name {name}"],
+            todo=[*error.todo, f"then: kubedrill down --name {name}"],
         ) from error
 
 

@@ -27,7 +27,7 @@ class LeftFault:
     """A fault that a drill did not undo.
 
     Args:
-        entry: the name of its journal entry, which `invoke heal --drop` takes.
+        entry: the name of its journal entry, which `kubedrill heal --drop` takes.
         fault: its description for the user.
     """
 
@@ -65,7 +65,8 @@ def require_no_lab(cluster: str) -> None:
     """Raise if a lab is open, because another command could reveal the solution to the learner."""
     if has_lab(cluster):
         raise KubedrillError(
-            f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"]
+            f"a lab is open in {cluster}",
+            todo=[f"end it: kubedrill course --undo --name {cluster}"],
         )
 
 
@@ -98,7 +99,7 @@ def find_leftover_faults(cluster: str) -> tuple[LeftFault, ...]:
 def describe_leftover_faults(cluster: str, faults: tuple[LeftFault, ...]) -> list[str]:
     """Return a line for each fault that is left, and one with the command that undoes them."""
     lines = [f"a drill has left a fault in {cluster}: {fault.fault}" for fault in faults]
-    return [*lines, f"undo it: invoke heal --name {cluster}"] if faults else []
+    return [*lines, f"undo it: kubedrill heal --name {cluster}"] if faults else []
 
 
 def announce_leftover_faults(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
@@ -116,7 +117,7 @@ def announce_leftover_faults(cluster: str, say: Callable[[str], None]) -> Hopele
     return Hopeless(
         f"{cluster} is not healthy, and still has faults of a drill",
         evidence=[fault.fault for fault in faults],
-        todo=[f"undo them: invoke heal --name {cluster}"],
+        todo=[f"undo them: kubedrill heal --name {cluster}"],
     )
 
 

@@ -158,8 +158,8 @@ def _require_all_nodes(cluster: Cluster) -> None:
             f"{cluster.spec.name} has only {len(cluster.nodes)} of {node_count} nodes",
             evidence=[f"nodes: {node_names}"],
             todo=[
-                f"if a node was being added: invoke add-node --name {cluster.spec.name}",
-                f"else create the missing nodes: invoke up --name {cluster.spec.name}",
+                f"if a node was being added: kubedrill add-node --name {cluster.spec.name}",
+                f"else create the missing nodes: kubedrill up --name {cluster.spec.name}",
             ],
         )
 
@@ -427,7 +427,7 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
     raise KubedrillError(
         message,
         evidence=[f"{node}: {state}" for node, state in node_states.items()],
-        todo=[f"run: invoke {command} --name {name}"],
+        todo=[f"run: kubedrill {command} --name {name}"],
     )
 
 
@@ -509,5 +509,5 @@ def _change_in_parallel(nodes: Sequence[Node], change: Callable[[Node], None]) -
         raise KubedrillError(
             "the command failed on some nodes",
             evidence=evidence,
-            todo=[*dict.fromkeys(hints), "see their state: invoke status"],
+            todo=[*dict.fromkeys(hints), "see their state: kubedrill status"],
         )

@@ -49,7 +49,7 @@ def build_update_error(name: str, error: KubedrillError) -> KubedrillError:
     return KubedrillError(
         f"{name} is up, but your kubeconfig could not be updated: {error.what}",
         evidence=error.evidence,
-        todo=[*error.todo, f"then: invoke kubeconfig --merge --name {name}"],
+        todo=[*error.todo, f"then: kubedrill kubeconfig --merge --name {name}"],
     )
 
 

@@ -88,7 +88,7 @@ def require_proxy(docker: Docker, spec: ClusterSpec, node_parts: parts.Parts) ->
                     "let this machine reach Go's module proxy, "
                     "and install Go or let it reach conda-forge"
                 ),
-                "or take the build of another machine: invoke build --load FILE",
+                "or take the build of another machine: kubedrill build --load FILE",
             ],
         )
 
@@ -106,7 +106,7 @@ def report_open_ports(
         console.say(
             f"warning: the proxy of {spec.name} has no password, so whoever reaches port "
             f"{urlsplit(metadata[record.PROXY]).port} of a host reaches all ports of its nodes; "
-            "create the cluster again, with an image of this kubedrill: invoke build --pod-image"
+            "create the cluster again, with an image of this kubedrill: kubedrill build --pod-image"
         )
 
 
@@ -246,7 +246,7 @@ def _choose_virtualbox_subnet(
 def list_doctor_findings(
     provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
 ) -> list[DoctorFinding]:
-    """Return the rows of `invoke doctor` about privileged containers, the API and subnets.
+    """Return the rows of `kubedrill doctor` about privileged containers, the API and subnets.
 
     Each row has a topic, a result, the status 'ok' or 'fail', and optionally a hint.
     """
@@ -257,7 +257,8 @@ def list_doctor_findings(
         return []  # another check of `doctor` reports that Docker is down
     rows = [_containers_row(refusal), _api_row(location)]
     if _is_remote(location) and not daemon_host.has_image(docker):
-        # A remote host's routes cannot be read until `invoke up` has built an image to do it with.
+        # A remote host's routes cannot be read until `kubedrill up` has built an image to do it
+        # with.
         return rows
     return [*rows, _addresses_row(provider, docker, spec)]
 

@@ -71,8 +71,8 @@ def record_outcome(
 
 def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
     """Return whether the build may be to blame for an error."""
-    # Never blame a build from `invoke build --load`. The user chose it, and may be offline, with no
-    # other source to turn to.
+    # Never blame a build from `kubedrill build --load`. The user chose it, and may be offline, with
+    # no other source to turn to.
     if built.store.volume in loaded.names():
         return False
     return not is_caused_by_host(error)
@@ -115,11 +115,11 @@ def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -
 def _format_retry_command(spec: ClusterSpec, source: str, *, are_nodes_kept: bool) -> str:
     """Return the command line that creates the cluster again from another source."""
     version = spec.wanted_kubernetes()
-    command = f"invoke up --source {source}"
+    command = f"kubedrill up --source {source}"
     if version != versions.DEFAULT:
         command += f" --kubernetes {version.removeprefix(versions.ABOUT)}"
     if spec.name != DEFAULT_CLUSTER:
         command += f" --name {spec.name}"
     if are_nodes_kept:
-        command = f"invoke down --name {spec.name} && {command}"
+        command = f"kubedrill down --name {spec.name} && {command}"
     return command

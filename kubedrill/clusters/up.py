@@ -1,4 +1,4 @@
-"""Create a cluster, or repair an existing one: `invoke up`.
+"""Create a cluster, or repair an existing one: `kubedrill up`.
 
 `_UpRun.run` lists the phases. Running `up` again is safe: nodes that have joined are kept. Modules
 that are needed late or rarely are imported inside functions, so that `up` starts fast.

@@ -1,4 +1,4 @@
-"""Describe what `invoke up` would do, for a dry run (`--dry`)."""
+"""Describe what `kubedrill up` would do, for a dry run (`--dry`)."""
 
 from __future__ import annotations
 

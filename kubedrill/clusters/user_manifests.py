@@ -1,4 +1,4 @@
-"""Apply the user's manifests while a cluster comes up: `invoke up --apply`.
+"""Apply the user's manifests while a cluster comes up: `kubedrill up --apply`.
 
 To save time, they are first tried as soon as the API serves, while nodes are still joining.
 """
@@ -85,7 +85,7 @@ class UserManifests:
             raise KubedrillError(
                 f"{name} is up, but refused some of the manifests; the others were applied",
                 evidence=self._stderr.splitlines()[:20],
-                todo=[f"correct them, then: invoke up --name {name} --apply PATH"],
+                todo=[f"correct them, then: kubedrill up --name {name} --apply PATH"],
             )
 
     def _describe_starting_dependency(self) -> str:

@@ -60,5 +60,5 @@ def require_no_manifests(name: str, text: str) -> None:
         listed = ", ".join(distinct_kinds[:5])
         raise InvalidSpec(
             f"{name} holds manifests ({listed}), and not the settings of a cluster",
-            todo=["to install them in a cluster: invoke up --apply FILE", LIKE_FLAG_ADVICE],
+            todo=["to install them in a cluster: kubedrill up --apply FILE", LIKE_FLAG_ADVICE],
         )

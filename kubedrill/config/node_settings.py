@@ -269,7 +269,7 @@ class HostSettings(Frozen):
 
     Args:
         context: the host cluster's kubeconfig context.
-        image: the node image to pull; '' for the name that `invoke build --pod-image` gives it.
+        image: the node image to pull; '' for the name that `kubedrill build --pod-image` gives it.
     """
 
     context: Text = ""

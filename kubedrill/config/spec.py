@@ -564,7 +564,7 @@ class ClusterSpec(Frozen):
     def replaceable_subnets(self) -> dict[str, str]:
         """Return the pod and Service subnets that the user has not chosen, by setting name.
 
-        `invoke up` may replace these if they clash with the host's networks.
+        `kubedrill up` may replace these if they clash with the host's networks.
         """
         subnets = {"podSubnet": self.pod_subnet, "serviceSubnet": self.service_subnet}
         if self.imported.is_kubeadms:  # the subnets in such a file were chosen for another network

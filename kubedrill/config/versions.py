@@ -78,7 +78,7 @@ def kubernetes_version(version: str) -> str:
         return f"v{version}"
     if version not in kubernetes_minors():
         raise KubedrillError(
-            f"Kubernetes {version} is not an exact version", todo=["see: invoke build --list"]
+            f"Kubernetes {version} is not an exact version", todo=["see: kubedrill build --list"]
         )
     return required_version(components_dir() / f"{PREFIX}{version}" / "go.mod", "k8s.io/kubernetes")
 

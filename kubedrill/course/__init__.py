@@ -1,4 +1,4 @@
-"""The course behind `invoke course`: lessons to read, labs to solve, and mock CKA exams.
+"""The course behind `kubedrill course`: lessons to read, labs to solve, and mock CKA exams.
 
 Each lab is a file in `labs`; to add one, see docs/writing-a-lab.md. Start reading with
 `practice.py`.

@@ -221,7 +221,7 @@ def find_lab(name: str) -> CourseLab:
         similar_names = difflib.get_close_matches(name, names, n=1)
         guess = f"; did you mean '{similar_names[0]}'?" if similar_names else ""
         raise InvalidSpec(
-            f"there is no lab '{name}'{guess}", todo=["see all labs: invoke course --list"]
+            f"there is no lab '{name}'{guess}", todo=["see all labs: kubedrill course --list"]
         )
     return parse_lab(name, (LABS_DIRECTORY / f"{name}.toml").read_text("utf-8"))
 

@@ -84,14 +84,14 @@ def format_open_tasks(
         yield from format_task(open_exam, number, cluster, language)
     yield ""
     yield format_time_left(open_exam, elapsed, language)
-    show_again = ("invoke course --exam", texts["again"])
+    show_again = ("kubedrill course --exam", texts["again"])
     if open_exam.form == exam.FORM_AT_ONCE:
-        show_again = ("invoke course --exam 4", texts["one"])
+        show_again = ("kubedrill course --exam 4", texts["one"])
     is_last = len(open_exam.labs) in open_exam.open_numbers
     commands = [
-        ("invoke shell control-plane-1", texts["shell"]),
+        ("kubedrill shell control-plane-1", texts["shell"]),
         show_again,
-        ("invoke course --exam --check", texts["hand in" if is_last else "go on"]),
+        ("kubedrill course --exam --check", texts["hand in" if is_last else "go on"]),
     ]
     yield from pages.format_next_commands(commands, language)
 
@@ -190,8 +190,8 @@ def format_result(ended_exam: Exam, language: str) -> Iterator[str]:
     ]
     first_unsolved = min(unsolved_numbers, default=1)
     commands = [
-        (f"invoke course --solution {first_unsolved}", texts["after"].format(first_unsolved)),
-        ("invoke course --undo", texts["undo"]),
+        (f"kubedrill course --solution {first_unsolved}", texts["after"].format(first_unsolved)),
+        ("kubedrill course --undo", texts["undo"]),
     ]
     yield from pages.format_next_commands(commands, language)
 

@@ -89,7 +89,7 @@ def provide(cluster: Cluster, console: Reporter) -> None:
     except (KubedrillError, OSError) as error:
         console.say(
             f"warning: ssh between nodes and nano are not set up ({_describe_error(error)}); "
-            f"the next lab tries again. Until then: invoke shell NODE --name {cluster.spec.name}"
+            f"the next lab tries again. Until then: kubedrill shell NODE --name {cluster.spec.name}"
         )
 
 

@@ -11,7 +11,7 @@ from kubedrill.course import curriculum, pages, study
 from kubedrill.course.catalogue import CourseLab
 from kubedrill.terminal.terminal_text import width_of
 
-# The argument of `invoke course` that lists the lessons.
+# The argument of `kubedrill course` that lists the lessons.
 LESSONS_ARGUMENT = "lessons"
 # The width of a progress bar in characters, and the number of labs that are suggested next.
 _BAR_WIDTH = 10
@@ -20,7 +20,8 @@ _TEXTS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
         "open": (
-            "The lab {0} is still set up in your cluster. To read its task again: invoke course {0}"
+            "The lab {0} is still set up in your cluster. To read its task again: "
+            "kubedrill course {0}"
         ),
         "unfinished": (
             "The last --break, --exam or --undo has not finished. If it broke off, repeat it."
@@ -40,7 +41,7 @@ _TEXTS = {
     },
     "zh": {
         "head": "CKA 练习：共 {} 个实验，都在真实的集群上进行。你已解决 {} 个。",
-        "open": "实验 {0} 还留在你的集群里。再看一遍题目：invoke course {0}",
+        "open": "实验 {0} 还留在你的集群里。再看一遍题目：kubedrill course {0}",
         "unfinished": "上一次 --break、--exam 或 --undo 还没有结束。如果它被中断了，请再运行一次。",
         "begin": "从这些开始：",
         "continue": "接下来做这些：",
@@ -81,17 +82,17 @@ def format_start_page(
         yield texts["unfinished"]
     other_language = "zh" if language == "en" else "en"
     commands = [
-        ("invoke course --list", texts["list"]),
-        ("invoke course --exam", texts["exam"]),
-        (f"invoke course {LESSONS_ARGUMENT}", texts["lessons"]),
-        (f"invoke course --language {other_language}", texts["language"]),
+        ("kubedrill course --list", texts["list"]),
+        ("kubedrill course --exam", texts["exam"]),
+        (f"kubedrill course {LESSONS_ARGUMENT}", texts["lessons"]),
+        (f"kubedrill course --language {other_language}", texts["language"]),
     ]
     next_labs = study.list_upcoming(labs, solved, open_lab)[:_UPCOMING_COUNT]
     if next_labs:
         yield ""
         yield texts["continue" if solved_count or open_lab else "begin"]
         yield from pages.format_lab_list(next_labs, solved, language)
-        commands.insert(0, (f"invoke course --break {next_labs[0].name}", texts["first"]))
+        commands.insert(0, (f"kubedrill course --break {next_labs[0].name}", texts["first"]))
     yield ""
     yield from _format_progress(labs, solved, language)
     yield from pages.format_next_commands(commands, language)
@@ -140,5 +141,8 @@ def format_labs_page(
             yield texts["topics"].format("; ".join(topics))
         domain_labs = [lab for lab in study.sort_for_study(labs) if lab.domain.name == domain.name]
         yield from pages.format_lab_list(domain_labs, solved, language)
-    commands = [("invoke course LAB", texts["read"]), ("invoke course --break LAB", texts["break"])]
+    commands = [
+        ("kubedrill course LAB", texts["read"]),
+        ("kubedrill course --break LAB", texts["break"]),
+    ]
     yield from pages.format_next_commands(commands, language)

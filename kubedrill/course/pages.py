@@ -35,7 +35,7 @@ _TEXTS = {
         "stuck": "get a hint",
         "give up": "give up, and undo the lab",
         "hint": "Hint {} of {}: {}",
-        "no more": "There are no more hints. To see the solution: invoke course --solution",
+        "no more": "There are no more hints. To see the solution: kubedrill course --solution",
         "expected": "expected:",
         "saw": "saw:",
         "done": "Solved in {}. Hints used: {}.",
@@ -43,9 +43,10 @@ _TEXTS = {
         "unsolved": "Not solved yet: {} of {} checks failed.",
         "unsolved one": "Not solved yet.",
         "settles": (
-            "A correct fix can take up to {} to show. To wait for it: invoke course --check --wait"
+            "A correct fix can take up to {} to show. To wait for it: "
+            "kubedrill course --check --wait"
         ),
-        "again": "Downtime cannot be taken back. To try again: invoke course --break {}",
+        "again": "Downtime cannot be taken back. To try again: kubedrill course --break {}",
         "downtime": "The shop was down for {:.1f} s while you worked.",
         "no downtime": "The shop's customers noticed nothing.",
         "hurt": "The fault itself caused downtime, so each second of the repair counted.",
@@ -59,9 +60,9 @@ _TEXTS = {
         "docs": "In the documentation:",
         "installed": (
             "you have installed {0}. kubedrill has added volumes and network policies, "
-            "as `up` does, and every command works with it now: invoke scenario hello --name {0}"
+            "as `up` does, and every command works with it now: kubedrill scenario hello --name {0}"
         ),
-        "unfinished": "Fix this next. To see all steps: invoke course by-hand",
+        "unfinished": "Fix this next. To see all steps: kubedrill course by-hand",
     },
     "zh": {
         "next": "下一步：",
@@ -79,15 +80,15 @@ _TEXTS = {
         "stuck": "获取提示",
         "give up": "放弃并还原实验",
         "hint": "提示 {}/{}：{}",
-        "no more": "没有更多提示了。查看答案：invoke course --solution",
+        "no more": "没有更多提示了。查看答案：kubedrill course --solution",
         "expected": "期望：",
         "saw": "实际：",
         "done": "已解决，用时 {}，看了 {} 条提示。",
         "peeked": "已完成，用时 {}，但看过答案。不看答案再做一遍才算解决。",
         "unsolved": "尚未解决：{1} 项检查中有 {0} 项未通过。",
         "unsolved one": "尚未解决。",
-        "settles": "正确的修复最多要过 {} 才见效。等待它生效：invoke course --check --wait",
-        "again": "已经发生的停机无法挽回。重新开始：invoke course --break {}",
+        "settles": "正确的修复最多要过 {} 才见效。等待它生效：kubedrill course --check --wait",
+        "again": "已经发生的停机无法挽回。重新开始：kubedrill course --break {}",
         "downtime": "在你操作期间，商店有 {:.1f} 秒无法访问。",
         "no downtime": "商店的顾客什么也没有察觉。",
         "hurt": "故障本身就会造成停机，所以修复的每一秒都很重要。",
@@ -101,9 +102,9 @@ _TEXTS = {
         "docs": "相关文档：",
         "installed": (
             "{0} 已经由你安装完成。kubedrill 像 `up` 一样为它加上了卷和网络策略，"
-            "现在所有命令都可以使用它：invoke scenario hello --name {0}"
+            "现在所有命令都可以使用它：kubedrill scenario hello --name {0}"
         ),
-        "unfinished": "下一步先解决它。查看全部步骤：invoke course by-hand",
+        "unfinished": "下一步先解决它。查看全部步骤：kubedrill course by-hand",
     },
 }
 
@@ -154,14 +155,14 @@ def format_report(lab: CourseLab, cluster: str, language: str) -> Iterator[str]:
     if has_begun:
         yield texts["where"]
         commands = [
-            ("invoke shell control-plane-1", texts["shell"]),
-            ("invoke course --check", texts["check"]),
-            ("invoke course --hint", texts["stuck"]),
-            ("invoke course --undo", texts["give up"]),
+            ("kubedrill shell control-plane-1", texts["shell"]),
+            ("kubedrill course --check", texts["check"]),
+            ("kubedrill course --hint", texts["stuck"]),
+            ("kubedrill course --undo", texts["give up"]),
         ]
     else:
         yield _describe_needs(lab, language)
-        commands = [(f"invoke course --break {lab.name}", texts["begin"])]
+        commands = [(f"kubedrill course --break {lab.name}", texts["begin"])]
     yield from format_next_commands(commands, language)
 
 
@@ -240,12 +241,12 @@ def format_solved(
     elif gaps is not None:
         yield texts["no downtime"]
     commands = [
-        ("invoke course --break", texts["onward"]),
-        ("invoke course --solution", texts["compare"]),
-        ("invoke course --undo", texts["undo"]),
+        ("kubedrill course --break", texts["onward"]),
+        ("kubedrill course --solution", texts["compare"]),
+        ("kubedrill course --undo", texts["undo"]),
     ]
     if lab.drill:  # a failure test that measures the same kind of fault
-        commands.append((f"invoke scenario {lab.drill}", texts["drill"]))
+        commands.append((f"kubedrill scenario {lab.drill}", texts["drill"]))
     yield from format_next_commands(commands, language)
 
 

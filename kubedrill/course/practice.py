@@ -337,7 +337,7 @@ def _list_uncompiled_tools(cluster: Cluster, labs: Sequence[CourseLab]) -> list[
     missing_tools = []
     for tool in needed_tools:
         builds = components.cached(tool, "").parent.glob(f"{tool}-*")  # by any version of Go
-        # A build from `invoke build --load` may contain the tool, too.
+        # A build from `kubedrill build --load` may contain the tool, too.
         if not loaded.find_binaries(tool) and not any(build.is_dir() for build in builds):
             missing_tools.append(tool)
     return missing_tools
@@ -378,7 +378,7 @@ def _await_symptom(cluster: Cluster, lab: CourseLab) -> None:
     except TimedOut as error:
         raise KubedrillError(
             f"the lab {lab.name} does not show in {cluster.spec.name}; it was undone",
-            todo=["try again, or another one: invoke course"],
+            todo=["try again, or another one: kubedrill course"],
         ) from error
 
 

@@ -19,7 +19,7 @@ LANGUAGES = ("en", "zh")
 LESSONS = Path(__file__).parent / "lessons.toml"
 # Matches the commands in lessons that accept --name.
 _COMMAND_WITH_NAME = re.compile(
-    r"invoke (up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
+    r"kubedrill (up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
     r"|components|dashboard|addons|kubeconfig|heal)\b"
 )
 
@@ -28,22 +28,22 @@ _TEXTS = {
     "en": {
         "question": "Question",
         "answer": "Answer",
-        "do": "Type it yourself: invoke course --break {}",
-        "measure": "Then undo the lab, and see how it is measured: invoke course --undo",
+        "do": "Type it yourself: kubedrill course --break {}",
+        "measure": "Then undo the lab, and see how it is measured: kubedrill course --undo",
         "run": "Run",
         "see": "See",
         "minutes": "about {} min",
-        "how": "one lesson: invoke course NAME; in Chinese: invoke course --language zh",
+        "how": "one lesson: kubedrill course NAME; in Chinese: kubedrill course --language zh",
     },
     "zh": {
         "question": "问题",
         "answer": "答案",
-        "do": "先亲手做一遍：invoke course --break {}",
-        "measure": "然后还原实验，看看怎样测量它：invoke course --undo",
+        "do": "先亲手做一遍：kubedrill course --break {}",
+        "measure": "然后还原实验，看看怎样测量它：kubedrill course --undo",
         "run": "运行",
         "see": "观察",
         "minutes": "约 {} 分钟",
-        "how": "查看一课：invoke course 名称；英文：invoke course --language en",
+        "how": "查看一课：kubedrill course 名称；英文：kubedrill course --language en",
     },
 }
 
@@ -107,7 +107,7 @@ def find_lesson(name: str) -> Lesson:
     suggestion = did_you_mean(name, [lesson.name for lesson in all_lessons])
     raise InvalidSpec(
         f"there is no lesson '{name}'{suggestion}",
-        todo=["see all of them: invoke course lessons"],
+        todo=["see all of them: kubedrill course lessons"],
     )
 
 

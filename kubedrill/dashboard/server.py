@@ -56,7 +56,7 @@ class Server(ThreadingHTTPServer):
             super().__init__((ADDRESS, port), _Handler)
         except (OSError, OverflowError) as error:
             problem = "cannot be used"
-            todo = ["use any free port: invoke dashboard --port 0"]
+            todo = ["use any free port: kubedrill dashboard --port 0"]
             if isinstance(error, OSError) and error.errno == errno.EADDRINUSE:
                 problem = "is taken"
                 todo.append("or use the dashboard that may already be running there")

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from kubedrill.errors import ClusterHint, KubedrillError
 from kubedrill.faults.needs import Lack
 
-# Generic advice with the placeholder ENTRY. `invoke heal` prints it once for each journal entry.
+# Generic advice with the placeholder ENTRY. `kubedrill heal` prints it once for each journal entry.
 DROP_ENTRY_ADVICE = ClusterHint(
-    "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
+    "if an undo can never succeed, give it up: kubedrill heal --drop ENTRY"
 )
 
 
@@ -36,7 +36,7 @@ class BrokenJournal(KubedrillError):
         evidence: Sequence[str] = (),
         todo: Sequence[str] = (
             DROP_ENTRY_ADVICE,
-            ClusterHint("or remove the cluster: invoke down"),
+            ClusterHint("or remove the cluster: kubedrill down"),
         ),
     ) -> None:
         super().__init__(what, evidence=evidence, todo=todo)
@@ -63,9 +63,9 @@ class HealFailed(KubedrillError):
             error_name = type(during).__name__
             all_evidence.append(f"before the undo, the drill ended with {error_name}: {during}")
         todo = [
-            ClusterHint("run: invoke heal"),
+            ClusterHint("run: kubedrill heal"),
             DROP_ENTRY_ADVICE,
-            ClusterHint("or remove the cluster: invoke down"),
+            ClusterHint("or remove the cluster: kubedrill down"),
         ]
         super().__init__(what, evidence=all_evidence, todo=todo)
         self.during = during

@@ -10,7 +10,7 @@ How each kind of interruption is handled:
 - Ctrl-C during the undo: the signal is delayed until the undo is complete, so a second Ctrl-C
   leaves nothing half done. The undo always ends, because each of its steps has a time limit.
 - kill -9, a power cut, or a signal just before the undo begins: the undo stays in the journal, and
-  `invoke heal` runs it.
+  `kubedrill heal` runs it.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
 
     Args:
         whole: describes the undo, such as restoring a checkpoint. It is written to the journal, so
-            that `invoke heal` can run it if this process is killed.
+            that `kubedrill heal` can run it if this process is killed.
         back: the function that runs the same undo in this process, at the end of the block.
     """
     endings.raise_if_requested()
@@ -199,7 +199,7 @@ def _require_no_leftovers(journal: Journal) -> None:
         raise FaultRefused(
             "a killed run left faults in this cluster",
             evidence=[*leftovers, *unreadable_files],
-            todo=[ClusterHint("run: invoke heal")],
+            todo=[ClusterHint("run: kubedrill heal")],
         )
 
 
@@ -258,7 +258,7 @@ def _require_passing_undo_checks(
             raise FaultRefused(
                 f"this fault could not be undone, so it was not injected: {fault!s}",
                 evidence=[f"a check of its undo fails already: {reason}"],
-                todo=[ClusterHint("see what is broken: invoke status"), f"or {FRESH}"],
+                todo=[ClusterHint("see what is broken: kubedrill status"), f"or {FRESH}"],
             )
 
     # The checks of `plan.before` have passed already.
@@ -309,7 +309,7 @@ def _require_intact_target(fault: Fault, cluster: ClusterNodes, plan: Plan) -> N
         raise FaultRefused(
             f"this fault cannot be injected: {fault!s}",
             evidence=[str(error)],
-            todo=[ClusterHint("see the nodes: invoke status")],
+            todo=[ClusterHint("see the nodes: kubedrill status")],
         ) from error
     problems = [reason for is_met, reason in results if not is_met]
     if problems:
@@ -317,8 +317,8 @@ def _require_intact_target(fault: Fault, cluster: ClusterNodes, plan: Plan) -> N
             f"this fault cannot be injected: {fault!s}",
             evidence=[f"its target is broken already: {reason}" for reason in problems],
             todo=[
-                ClusterHint("see what is broken: invoke status"),
-                ClusterHint("undo earlier faults: invoke heal"),
+                ClusterHint("see what is broken: kubedrill status"),
+                ClusterHint("undo earlier faults: kubedrill heal"),
             ],
         )
 
@@ -380,7 +380,7 @@ def _try_undo(
     try:
         if entry.whole is not None:
             if whole is None:
-                raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
+                raise KubedrillError("only `kubedrill heal` can undo a change of the whole cluster")
             whole(entry.whole)
         entry = older_entries.migrate(cluster, entry)
         _run_steps(undo, entry.undo, at_once=at_once)

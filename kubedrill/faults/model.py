@@ -388,7 +388,7 @@ def _require_list(data: Any) -> list[Any]:
 class NotUndone:
     """Wrap a fault so that it is not undone at the end of its `with` block.
 
-    This is for negative controls. The fault stays in the journal until `invoke heal`. If the
+    This is for negative controls. The fault stays in the journal until `kubedrill heal`. If the
     injection fails half-way, the undo runs immediately, as for any other fault.
     """
 

@@ -92,7 +92,7 @@ def _change_power(cluster: ClusterNodes, action: Power) -> None:
     state = node.state()
     if state == _STATE_AFTER_POWER_CHANGE[action.do]:
         return
-    # A paused node may have been stopped since: by `invoke stop`, or with this host.
+    # A paused node may have been stopped since: by `kubedrill stop`, or with this host.
     if action.do == "resume" and state == "stopped":
         node.start()
         return

@@ -20,7 +20,7 @@ from kubedrill.providers.base import ClusterNodes
 
 # kubedrill's own namespaces, whose data may always be deleted.
 OWN = (namespaces.DRILLS, namespaces.PROBES)
-_FRESH_ADVICE = "run the drill on a new cluster: invoke scenario NAME --fresh"
+_FRESH_ADVICE = "run the drill on a new cluster: kubedrill scenario NAME --fresh"
 _LONE_POD_ADVICE = "give each pod a controller, such as a Deployment"
 
 

@@ -1,4 +1,4 @@
-"""Warn in `invoke doctor` about AppArmor profiles of the host that also confine pods.
+"""Warn in `kubedrill doctor` about AppArmor profiles of the host that also confine pods.
 
 Nodes are unconfined containers, and so are their pods. The kernel therefore attaches the host's
 profiles to their processes by the path of the binary (https://github.com/moby/moby/issues/5490).

@@ -18,7 +18,7 @@ from pathlib import Path
 from kubedrill.system import dry_run
 from kubedrill.system.locks import file_lock
 
-# Prefix of a temporary directory once it is locked. It begins with a dot, because `invoke prune`
+# Prefix of a temporary directory once it is locked. It begins with a dot, because `kubedrill prune`
 # looks for leftovers among such names.
 _LOCKED_PREFIX = ".work"
 

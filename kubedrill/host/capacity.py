@@ -36,7 +36,7 @@ BUILD_DISK_MIB = 6000
 # (counted in /proc/*/fd). All nodes run as root, so they share one per-user limit, which is 128
 # instances by default.
 INOTIFY_PER_NODE = facts.Inotify(instances=32, watches=8192)
-# Minimum inotify limits that `invoke setup` sets. kind advises 512 instances and 524288 watches
+# Minimum inotify limits that `kubedrill setup` sets. kind advises 512 instances and 524288 watches
 # (https://kind.sigs.k8s.io/docs/user/known-issues). The instances are doubled here, because a drill
 # may add nodes.
 RECOMMENDED_INOTIFY = facts.Inotify(instances=1024, watches=524288)
@@ -154,14 +154,17 @@ def _require_room(
         unit = "MiB more"
 
     shortages = []
-    todo = ["use fewer nodes", "or remove unused clusters: invoke status; invoke down --name NAME"]
+    todo = [
+        "use fewer nodes",
+        "or remove unused clusters: kubedrill status; kubedrill down --name NAME",
+    ]
     if available_memory < needed_memory:
         shortages.append(
             f"memory: {needed_memory} {unit} are needed, {available_memory} MiB are available"
         )
     if available_disk < needed_disk:
         shortages.append(f"disk: {needed_disk} {unit} are needed, {available_disk} MiB are free")
-        todo.append("or remove unused builds: invoke prune")
+        todo.append("or remove unused builds: kubedrill prune")
     if shortages:
         raise MissingPrerequisite(
             f"this machine has no room for {describe(spec)}", evidence=shortages, todo=todo

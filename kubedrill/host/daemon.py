@@ -1,4 +1,4 @@
-"""Wait until a daemon that `invoke setup` has just started (Docker or libvirt) responds."""
+"""Wait until a daemon that `kubedrill setup` has just started (Docker or libvirt) responds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Implement `invoke doctor`, which checks whether this host can run a cluster."""
+"""Implement `kubedrill doctor`, which checks whether this host can run a cluster."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ class Facts:
 
 
 def exit_code(findings: Sequence[DoctorFinding]) -> int:
-    """Return 1 if a finding says that `invoke up` cannot work, else 0."""
+    """Return 1 if a finding says that `kubedrill up` cannot work, else 0."""
     return int(any(finding.verdict == "fail" for finding in findings))
 
 
@@ -344,7 +344,7 @@ def _kvm_row(facts: Facts) -> DoctorFinding:
 def _vms_row(facts: Facts) -> DoctorFinding:
     obstacle = facts.no_vms
     if not obstacle:
-        summary = "possible; to install what VMs need: invoke setup --provider vagrant"
+        summary = "possible; to install what VMs need: kubedrill setup --provider vagrant"
         return DoctorFinding("VMs", summary, "ok")
     if obstacle == NEED_LINUX:
         return DoctorFinding("VMs", obstacle, "warn", "nodes are containers")

@@ -210,7 +210,7 @@ def sysctl_command(wanted: Inotify) -> str:
 def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
     """Write the inotify limits to /etc/sysctl.d, so that they apply at each boot.
 
-    After a reboot, Docker restarts existing nodes before anybody runs `invoke setup`.
+    After a reboot, Docker restarts existing nodes before anybody runs `kubedrill setup`.
     """
     lines = (
         f"fs.inotify.max_user_instances = {wanted.instances}\n"

@@ -1,4 +1,4 @@
-"""Define the result of one check of `invoke doctor`, which prints the results as a table."""
+"""Define the result of one check of `kubedrill doctor`, which prints the results as a table."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ def program() -> str:
     if not usable:
         todo = ["install it: https://kubernetes.io/docs/tasks/tools/"]
         if processor.can_run_node_binaries():
-            todo.append("or build one with the nodes: invoke build")
+            todo.append("or build one with the nodes: kubedrill build")
         raise MissingPrerequisite("there is no command 'kubectl' on this machine", todo=todo)
     newest = max(usable, key=lambda path: path.stat().st_mtime)
     return str(newest)

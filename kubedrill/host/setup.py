@@ -1,4 +1,4 @@
-"""Implement `invoke setup`, which installs and starts what this host lacks.
+"""Implement `kubedrill setup`, which installs and starts what this host lacks.
 
 Only Docker or Podman is required. The other packages are optional, and are installed only for root
 on Debian and Ubuntu.
@@ -289,7 +289,7 @@ def _require_permission(machine: Machine, steps: Sequence[SetupStep]) -> None:
         todo.append("log in again: only then does the group docker count")
     missing = [f"{step.kind}: {step.why}" for step in steps]
     raise MissingPrerequisite(
-        "`invoke setup` may not add what is missing on this machine",
+        "`kubedrill setup` may not add what is missing on this machine",
         evidence=[reason, *missing],
         todo=todo,
     )
@@ -314,7 +314,7 @@ def _perform(
     if step.kind == "bridge":
         if run(list(bridge_filter.LOAD), check=False, timeout=30).status == 0:
             return "loaded br_netfilter"
-        return "br_netfilter could not be loaded: see invoke doctor"
+        return "br_netfilter could not be loaded: see kubedrill doctor"
     run_apt(step.argv, run)
     packages = step.argv[len(INSTALL) :]  # the command is INSTALL, followed by the packages
     return f"installed {', '.join(packages)}"

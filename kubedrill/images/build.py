@@ -1,4 +1,4 @@
-"""Build or find everything that the nodes of a Kubernetes version are made of: `invoke build`."""
+"""Build or find everything that the nodes of a Kubernetes version are made of: `build`."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ def ensure(
         if loaded.is_outdated(kubernetes):
             say(
                 "the loaded build is not used: images/ has changed since. "
-                "Load a new one, or remove it: invoke prune"
+                "Load a new one, or remove it: kubedrill prune"
             )
         built = Attempts(available).try_builders(kubernetes, source, prefer, _build_nodes)
 
@@ -135,7 +135,7 @@ def _find_suspects(source: str, prefer: str, settings: str) -> first_clusters.Su
 def _warn_if_unsupported(version: str, say: Callable[[str], None]) -> None:
     end_of_support = versions.support_ended(version)
     if end_of_support:
-        advice = "for newer ones, see: invoke build --list"
+        advice = "for newer ones, see: kubedrill build --list"
         say(f"Kubernetes {version} has been out of support since {end_of_support}; {advice}")
 
 
@@ -239,7 +239,7 @@ def _build_nodes(source_name: str, builder: ImageSource) -> Built:
 def wanted(docker: Docker, compiler: str | None) -> list[str]:
     """Return the names of all builds that this version of kubedrill would make on this host.
 
-    `invoke prune` keeps whatever has the content address of one of these names.
+    `kubedrill prune` keeps whatever has the content address of one of these names.
 
     Args:
         compiler: the result of `compiler_or_none`. Without Go, compiled programs and Vagrant boxes

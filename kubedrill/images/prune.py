@@ -1,4 +1,4 @@
-"""Remove the builds that nobody uses, to free disk space: `invoke prune`.
+"""Remove the builds that nobody uses, to free disk space: `kubedrill prune`.
 
 A content address is wanted if this version of kubedrill would make that build, and in use if a
 container, a checkpoint or a VM refers to it. All other builds are removed.

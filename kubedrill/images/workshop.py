@@ -21,7 +21,7 @@ from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import shell
 
-# No build makes this image any more; `invoke prune` removes it.
+# No build makes this image any more; `kubedrill prune` removes it.
 IMAGE = "kubedrill/workshop"
 # The default image of the workshop.
 BASE = base_images.DEBIAN.image

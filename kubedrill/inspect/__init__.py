@@ -1,6 +1,6 @@
 """Inspect the components of a running cluster: how each starts, and its files, flags and health.
 
-This package implements `invoke components`. Start reading with `components_of`.
+This package implements `kubedrill components`. Start reading with `components_of`.
 
 - A "component" is a system program such as the kubelet, etcd or CoreDNS.
 - A "section" is a named part of the output of node.sh or api.sh, such as '1234 healthz' (a PID and
@@ -51,13 +51,14 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     nodes = [cluster.node(node)] if node else list(cluster.nodes)
     if not nodes:
         raise NotFound(
-            "the cluster has no nodes", todo=[f"create them: invoke up --name {cluster.spec.name}"]
+            "the cluster has no nodes",
+            todo=[f"create them: kubedrill up --name {cluster.spec.name}"],
         )
     nodes_to_inspect = [candidate for candidate in nodes if candidate.role != "load-balancer"]
     if not nodes_to_inspect:
         raise NotFound(
             f"no component of Kubernetes runs on {nodes[0].name}",
-            todo=[f"see the other nodes: invoke components --name {cluster.spec.name}"],
+            todo=[f"see the other nodes: kubedrill components --name {cluster.spec.name}"],
         )
     inspected_nodes, api = gather.gather(
         nodes_to_inspect, filter_by_role(cluster.nodes, "control-plane")

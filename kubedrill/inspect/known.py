@@ -1,4 +1,4 @@
-"""The system components that `invoke components` looks for on each node of a cluster."""
+"""The system components that `kubedrill components` looks for on each node of a cluster."""
 
 from __future__ import annotations
 

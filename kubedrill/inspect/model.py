@@ -1,4 +1,4 @@
-"""The result of inspecting a cluster's components, as `invoke components --json` prints it.
+"""The result of inspecting a cluster's components, as `kubedrill components --json` prints it.
 
 Fields that end in `_from` say where a value was read.
 """

@@ -96,7 +96,7 @@ class EventSnapshot:
 
 @dataclass(frozen=True)
 class ClusterSnapshot:
-    """The nodes and system workloads that `invoke up` waits for, at one moment.
+    """The nodes and system workloads that `kubedrill up` waits for, at one moment.
 
     A workload is None if it does not exist. `plugin` is a network plugin that the user installed
     instead of kubedrill's flannel.

@@ -172,7 +172,8 @@ def _no_free_subnet_error(
 ) -> KubedrillError:
     pool_names = ", ".join(map(str, pools or [POOL]))
     todo = [
-        f"remove clusters (invoke down --all) or unused networks ({engine.program()} network prune)"
+        f"remove clusters (kubedrill down --all) or unused networks ({engine.program()} "
+        "network prune)"
     ]
     if pools:
         todo.append("or give Docker more addresses: default-address-pools in daemon.json")

@@ -49,7 +49,7 @@ def _require_valid_if_unseen(config: Path) -> None:
         raise InvalidSpec(
             f"{error.what}; this is a fault of kubedrill, and not of your cluster",
             evidence=error.evidence,
-            todo=[f"save the twin, and correct it: invoke up --like {context} --save DIRECTORY"],
+            todo=[f"save the twin, and correct it: kubedrill up --like {context} --save DIRECTORY"],
         ) from None
 
 

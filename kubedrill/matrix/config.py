@@ -28,7 +28,7 @@ class SkipRule(_StrictTable):
         drills: the drills that do not run; all drills if empty.
         spare: drills that are exempt from this rule.
         spare_needed: also exempt drills that themselves require one of the settings in `where`.
-        why: the reason, which `invoke matrix` prints.
+        why: the reason, which `kubedrill matrix` prints.
     """
 
     where: dict[str, Any] = Field(default_factory=dict)

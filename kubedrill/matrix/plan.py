@@ -15,7 +15,7 @@ from kubedrill.scenario import Scenario
 if TYPE_CHECKING:
     from kubedrill.scenario.request import DrillRequest
 
-# Version of the JSON that `invoke matrix --json` prints.
+# Version of the JSON that `kubedrill matrix --json` prints.
 SCHEMA = 1
 # Looks up how many minutes a drill took in earlier runs, given its name and its cluster's settings;
 # None if that is unknown.
@@ -171,9 +171,9 @@ def parse_jobs(data: Any) -> tuple[Job, ...]:
         return tuple(_parse_job(job) for job in data["jobs"])
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidSpec(
-            "the file is no plan of `invoke matrix --json`",
+            "the file is no plan of `kubedrill matrix --json`",
             evidence=[f"{type(error).__name__}: {error}"],
-            todo=["write one: invoke matrix --json >FILE"],
+            todo=["write one: kubedrill matrix --json >FILE"],
         ) from error
 
 

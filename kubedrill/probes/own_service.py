@@ -453,7 +453,7 @@ def _explain_no_response(service: UserService, error: Unanswered) -> KubedrillEr
         todo = [
             (
                 "if a CA of your company has issued its certificate, name that CA's file: "
-                "SSL_CERT_FILE=FILE invoke ..."
+                "SSL_CERT_FILE=FILE kubedrill ..."
             ),
             "if the certificate is for another name: --host NAME",
         ]

@@ -232,8 +232,8 @@ class NamedNode:
     def _build_state_error(self, state: str) -> KubedrillError:
         """Return the error for a node whose state does not allow what was requested."""
         if state == "stopped":
-            return NotFound(f"the node {self._name} is not running", todo=["see: invoke status"])
-        return KubedrillError(f"the node {self._name} is {state}", todo=["see: invoke status"])
+            return NotFound(f"the node {self._name} is not running", todo=["see: kubedrill status"])
+        return KubedrillError(f"the node {self._name} is {state}", todo=["see: kubedrill status"])
 
 
 class Provider(Protocol):

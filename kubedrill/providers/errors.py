@@ -22,6 +22,6 @@ class DisksInUse(KubedrillError):
         super().__init__(
             f"{cluster} is removed, except for volumes that your own containers mount",
             evidence=evidence,
-            todo=[f"when you have removed these containers: invoke down --name {cluster}"],
+            todo=[f"when you have removed these containers: kubedrill down --name {cluster}"],
         )
         self.removed = removed

@@ -146,9 +146,9 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
     formats.pop_number(dict(stored), f"the record of the cluster '{name}'")
     if SPEC not in stored or PORT not in stored:
         raise KubedrillError(
-            f"the cluster '{name}' was not created by `invoke up`",
+            f"the cluster '{name}' was not created by `kubedrill up`",
             evidence=[f"metadata of its network: {', '.join(stored) or 'none'}"],
-            todo=[f"remove it: invoke down --name {name}"],
+            todo=[f"remove it: kubedrill down --name {name}"],
         )
     api = Endpoint(int(stored[PORT]), stored.get(HOST, LOCALHOST), stored.get(PROXY, ""))
     first_port = int(stored.get(FIRST_PORT, 0))
@@ -205,7 +205,7 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
     network = provider.network(name)
     if network is None:
         raise KubedrillError(
-            f"the network of {name} is gone", todo=[f"run: invoke down --name {name}"]
+            f"the network of {name} is gone", todo=[f"run: kubedrill down --name {name}"]
         )
     return network.metadata
 
@@ -229,7 +229,7 @@ def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[
         todo = [f"continue: {resume_command(name, task, subject)}"]
         if task == "restore":
             evidence.append("nodes may be missing, or from different points in time")
-            todo.append(f"or remove the cluster, and its checkpoints: invoke down --name {name}")
+            todo.append(f"or remove the cluster, and its checkpoints: kubedrill down --name {name}")
         description = _TASKS[task].description.format(subject)
         raise KubedrillError(
             f"{name} has an unfinished {description}", evidence=evidence, todo=todo
@@ -239,13 +239,13 @@ def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[
 def resume_command(name: str, task: Task, what: str) -> str:
     """Return the command that continues an interrupted task. `what` is the task's subject."""
     command = _TASKS[task].command.format(what)
-    return f"invoke {command} --name {name}"
+    return f"kubedrill {command} --name {name}"
 
 
 def describe(name: str, task: Task, what: str) -> str:
     """Describe an interrupted task. `what` is the task's subject.
 
-    Example: 'unfinished removal of control-plane-2 (continue: invoke ...)'.
+    Example: 'unfinished removal of control-plane-2 (continue: kubedrill ...)'.
     """
     description = _TASKS[task].description.format(what)
     return f"unfinished {description} (continue: {resume_command(name, task, what)})"

@@ -77,7 +77,7 @@ class ForeignNode:
         """Return the error to raise for any operation that the Kubernetes API cannot do."""
         return KubedrillError(
             f"{self.name} can only be reached through the API",
-            todo=["use a cluster of kubedrill's own: invoke up"],
+            todo=["use a cluster of kubedrill's own: kubedrill up"],
         )
 
     def _refuse(self, *_: Any, **__: Any) -> Any:
@@ -124,7 +124,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
 
 
 def remember(login: Login, image: str, pull_secret: str = "") -> None:
-    """Store which context a cluster's short name stands for, so that `invoke heal` finds it.
+    """Store which context a cluster's short name stands for, so that `kubedrill heal` finds it.
 
     No secret is stored.
     """
@@ -158,7 +158,7 @@ def recall(name: str) -> tuple[Login, str, str] | None:
             evidence=[f"{file}: {error}"],
             todo=[
                 "run a drill there again, which writes it anew: "
-                "invoke scenario hello --context NAME"
+                "kubedrill scenario hello --context NAME"
             ],
         ) from error
     return Login.among(context, [Path(path) for path in kubeconfigs]), image, pull_secret

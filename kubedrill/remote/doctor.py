@@ -60,7 +60,7 @@ def judge(
     *,
     on_nodes: bool,
 ) -> list[DoctorFinding]:
-    """Return the rows of `invoke doctor`. This function is pure.
+    """Return the rows of `kubedrill doctor`. This function is pure.
 
     Args:
         nodes: all Node objects; empty if the user may not list them.
@@ -70,7 +70,7 @@ def judge(
     """
     allow_flag = " --allow nodes" if on_nodes else ""
     rbac_hint = (
-        f"print the permissions for an administrator: invoke doctor {where}{allow_flag} --rbac"
+        f"print the permissions for an administrator: kubedrill doctor {where}{allow_flag} --rbac"
     )
 
     def check_drill(drill: str, rules: Sequence[Rule]) -> DoctorFinding:

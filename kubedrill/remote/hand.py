@@ -185,7 +185,9 @@ class NodeShell:
                 None, result.output, rights.NODE_SHELL_NAMESPACE, is_shared=True
             )
             todo: list[str] = [hint for hint in hints if isinstance(hint, refusals.ReadOnlyHint)]
-            todo.append("see what the cluster allows: invoke doctor --allow nodes --context NAME")
+            todo.append(
+                "see what the cluster allows: kubedrill doctor --allow nodes --context NAME"
+            )
             raise KubedrillError(
                 f"the cluster refuses a privileged pod on {self._node}",
                 evidence=result.output.splitlines()[-5:],

@@ -63,7 +63,7 @@ def judge(
     answering: Sequence[str],
     refusal: str,
 ) -> list[DoctorFinding]:
-    """Return the rows of `invoke doctor`. This function is pure.
+    """Return the rows of `kubedrill doctor`. This function is pure.
 
     Args:
         nodes: all Node objects; empty if the user may not list them.

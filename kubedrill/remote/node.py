@@ -74,7 +74,7 @@ class RemoteNode(ForeignNode):
         """Return the error of everything that needs the provider's API."""
         return KubedrillError(
             f"only the API of its provider can do that to {self.name}",
-            todo=["use a cluster of kubedrill's own: invoke up"],
+            todo=["use a cluster of kubedrill's own: kubedrill up"],
         )
 
 
@@ -119,7 +119,7 @@ class SparedNode(ForeignNode):
         """Return the error that gives the reason, and the command that lists other nodes."""
         return KubedrillError(
             f"no fault is possible on {self.name}: {self.why}",
-            todo=["see which nodes can bear one: invoke doctor --allow nodes --context NAME"],
+            todo=["see which nodes can bear one: kubedrill doctor --allow nodes --context NAME"],
         )
 
 

@@ -38,7 +38,7 @@ def require_none(kubectl: Kubectl, drill: str) -> None:
     if reason:
         raise KubedrillError(
             f"the drill {drill} is not possible in this cluster: {reason}",
-            todo=["see which drills are: invoke doctor --context NAME"],
+            todo=["see which drills are: kubedrill doctor --context NAME"],
         )
 
 

@@ -197,7 +197,7 @@ def require(kubectl: Kubectl, drill: str) -> None:
             f"the drill {drill} needs permissions that you lack: {describe_rights(lacking)}",
             todo=[
                 "print them for an administrator: "
-                f"invoke doctor --context NAME --allow {level} --rbac"
+                f"kubedrill doctor --context NAME --allow {level} --rbac"
             ],
         )
 
@@ -210,7 +210,7 @@ def require_probe_secret(kubectl: Kubectl, services: Iterable[UserService]) -> N
         raise KubedrillError(
             f"requests to {names[0]} need permissions that you lack: {describe_rights(lacking)}",
             evidence=["their headers, body or path may hold a token, so pods get them in a Secret"],
-            todo=["print the rules for an administrator: invoke doctor --context NAME --rbac"],
+            todo=["print the rules for an administrator: kubedrill doctor --context NAME --rbac"],
         )
 
 

@@ -52,7 +52,7 @@ def index(folder: Path) -> Path:
     if (folder / "report.json").exists():
         raise KubedrillError(
             f"{folder} is the directory of one run; an index would overwrite its page",
-            todo=["write an index of all runs: invoke report --list"],
+            todo=["write an index of all runs: kubedrill report --list"],
         )
     folder.mkdir(parents=True, exist_ok=True)
     entries = [entry(file, folder) for file in folder.rglob("report.json")]

@@ -127,7 +127,7 @@ def policy(scripts: Sequence[str]) -> str:
 
 @cache
 def _environment() -> Environment:
-    # Import jinja2 late: tasks such as `invoke heal` import this module, but write no page.
+    # Import jinja2 late: tasks such as `kubedrill heal` import this module, but write no page.
     from jinja2 import Environment, PackageLoader, StrictUndefined
 
     environment = Environment(

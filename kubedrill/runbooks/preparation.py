@@ -204,7 +204,7 @@ def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
     if node.run(trial, check=False, timeout=cluster.limit(60)).status != 0:
         raise FaultRefused(
             f"the firewall of {node.name} does not return after a flush, so no runbook starts",
-            todo=[ClusterHint(f"see why: invoke exec {node.name} 'journalctl --unit {unit}'")],
+            todo=[ClusterHint(f"see why: kubedrill exec {node.name} 'journalctl --unit {unit}'")],
         )
 
 

@@ -1,4 +1,4 @@
-"""Parse the runbook flags of `invoke scenario` into a `Runbook`."""
+"""Parse the runbook flags of `kubedrill scenario` into a `Runbook`."""
 
 from __future__ import annotations
 

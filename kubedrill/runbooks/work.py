@@ -23,8 +23,8 @@ class Work(Enum):
     def advice(self) -> str:
         """Advice for the user: the command that would check this work."""
         if self is Work.RESTORE:
-            return "rehearse a restore with: invoke scenario etcd-disaster --runbook FILE"
-        return "name the version to upgrade to: invoke scenario maintenance --upgrade-to VERSION"
+            return "rehearse a restore with: kubedrill scenario etcd-disaster --runbook FILE"
+        return "name the version to upgrade to: kubedrill scenario maintenance --upgrade-to VERSION"
 
 
 # The work that `--upgrade-to` checks.

@@ -45,7 +45,7 @@ class Scenario:
         title: the start of the function's docstring, in one line.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
-        controllers: with True, `invoke rehearse` leaves the controllers on workers, and does not
+        controllers: with True, `kubedrill rehearse` leaves the controllers on workers, and does not
             change Kubernetes' timing.
         kernel: what the drill needs of its nodes' kernel: keys of `KERNEL_FEATURES_BY_NEED` in
             faults/needs.py.

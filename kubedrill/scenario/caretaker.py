@@ -153,7 +153,7 @@ class Caretaker:
             "and kubedrill did not create the one that exists",
             evidence=["nothing was changed"],
             todo=[
-                "run the drill on a new cluster: invoke scenario NAME --fresh",
+                "run the drill on a new cluster: kubedrill scenario NAME --fresh",
                 ClusterHint(
                     "if a killed drill left it, delete it: "
                     f"kubectl --context {PREFIX}{self.cluster.spec.name} "
@@ -209,7 +209,7 @@ class Caretaker:
             (kinds, "--all", "--namespace", name) for name in self._own_namespaces
         ]
         # If kubedrill did not create the probes' namespace, delete only the probes in it. An
-        # administrator may have created it, for `invoke measure` or for a pull Secret.
+        # administrator may have created it, for `kubedrill measure` or for a pull Secret.
         if manifest.NAMESPACE not in self._own_namespaces:
             deletions += _list_probe_deletions()
         for arguments in deletions:
@@ -237,7 +237,7 @@ class NoCleanUp(Caretaker):
 def warn_of_running_probe_pods(cluster: Cluster, console: Console) -> None:
     """Tell the user how to remove probe pods that are still running, if there are any.
 
-    kubedrill does not remove them itself. `invoke measure` holds no lock, so they may still be in
+    kubedrill does not remove them itself. `measure` holds no lock, so they may still be in
     use.
     """
     path = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"

@@ -103,7 +103,7 @@ def drills(folder: Path) -> list[Scenario]:
             raise KubedrillError(
                 f"{file} cannot be imported",
                 evidence=[str(error)],
-                todo=["correct the file, then run: invoke scenario --list"],
+                todo=["correct the file, then run: kubedrill scenario --list"],
             ) from error
         for value in vars(module).values():
             # Skip drills that the file has only imported.

@@ -424,7 +424,7 @@ class Lab:
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
         """Let the block change the whole cluster, and always call `back` at its end to undo that.
 
-        `whole` describes the same undo for the journal, so that `invoke heal` can run it if this
+        `whole` describes the same undo for the journal, so that `kubedrill heal` can run it if this
         process is killed.
         """
         self.internal.rollbacks.require_consent(whole)

@@ -1,4 +1,4 @@
-"""Implement `invoke measure`: sample a cluster while the user changes it by other means.
+"""Implement `kubedrill measure`: sample a cluster while the user changes it by other means.
 
 The measurement is built as a drill that injects no fault, so it gets the same probes and the same
 report.

@@ -113,7 +113,7 @@ class Pool:
         elif self._needs_services and not self._fresh:
             raise MissingPrerequisite(
                 "no cluster runs, and a new one would lack the Services of --service",
-                todo=["create a cluster with your application: invoke up --apply MANIFESTS"],
+                todo=["create a cluster with your application: kubedrill up --apply MANIFESTS"],
             )
         chosen = existing or self._create(self._platform, drill, passed_over)
         self._mark_if_spent(chosen.spec.name, drill)
@@ -168,7 +168,7 @@ class Pool:
                 self._created.remove(name)
             except KubedrillError as error:
                 self.console.say(
-                    f"{name} could not be removed (later: invoke down --name {name}): {error}"
+                    f"{name} could not be removed (later: kubedrill down --name {name}): {error}"
                 )
 
     def _find_existing(
@@ -200,7 +200,7 @@ class Pool:
         if name in self._spent:
             return Rejection(name, ["an earlier drill has changed it, and has no undo"])
         if candidate is None:
-            return Rejection(name, ["`invoke up` did not create it"])
+            return Rejection(name, ["`kubedrill up` did not create it"])
         is_own = name in self._created
         if not (drill.reuse or self._has_named_cluster or is_own):
             reason = "this drill has no full undo, and takes a cluster of yours only with --name"
@@ -253,12 +253,12 @@ class Pool:
         if self._needs_services:
             evidence.append("a new cluster would lack the Services of --service")
         elif not first.is_twin:
-            fresh = f"use a new cluster: invoke scenario {drill.name} --fresh"
+            fresh = f"use a new cluster: kubedrill scenario {drill.name} --fresh"
             todo.append(self._fresh_advice or fresh)
         return MissingPrerequisite(
             f"the cluster '{first.cluster}' cannot be used for {drill.name}: {first.reasons[0]}",
             evidence=evidence,
-            todo=[*todo, "see all clusters: invoke status"],
+            todo=[*todo, "see all clusters: kubedrill status"],
         )
 
     def _create(

@@ -144,15 +144,15 @@ class DrillItem(pytest.Item):
         if name in request.names:
             return
         if self.drill.slow and not request.slow:
-            pytest.skip(f"slow; to run it: invoke scenario {name}")
+            pytest.skip(f"slow; to run it: kubedrill scenario {name}")
         # A runbook changes its cluster permanently.
         if self.drill.runbook:
-            pytest.skip(f"has no undo; to run it: invoke scenario {name}")
+            pytest.skip(f"has no undo; to run it: kubedrill scenario {name}")
         provider = self.drill.needs.get("provider", CONTAINERS)
         # A cluster that the user has named may consist of VMs.
         may_have_vms = request.cluster or f"provider={provider}" in request.settings
         if KINDS[provider].is_vm and not may_have_vms:
-            pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
+            pytest.skip(f"needs VMs; to run it: kubedrill scenario {name}")
 
     def _get_cluster(self) -> Cluster:
         """Build the drill's binaries, and find or create a cluster with the user's settings."""

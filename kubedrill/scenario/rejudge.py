@@ -88,7 +88,7 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
         raise KubedrillError(
             f"the run in {folder} cannot be judged again",
             evidence=[str(error)],
-            todo=["see all runs: invoke report --list"],
+            todo=["see all runs: kubedrill report --list"],
         ) from error
     return saved, samples
 

@@ -1,4 +1,4 @@
-"""The options of `invoke scenario`, as one typed value."""
+"""The options of `kubedrill scenario`, as one typed value."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from kubedrill.terminal.command_line import CommandLine
 
 @dataclass(frozen=True)
 class DrillRequest:
-    """Which drills to run, on which cluster, and how. Most fields are flags of `invoke scenario`.
+    """Which drills to run, on which cluster, and how. Most fields are flags of `scenario`.
 
     Args:
         names: the drills to run; empty for all.

@@ -39,7 +39,7 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
 def read_pairs(pairs: Sequence[str]) -> dict[str, Any]:
     """Return the keys in words such as 'controlPlanes=3', with values that are not yet validated.
 
-    Keys may be written like the flags of `invoke up`. Dots lead to a key below another:
+    Keys may be written like the flags of `kubedrill up`. Dots lead to a key below another:
     'extraArgs.etcd.election-timeout=5000'.
     """
     known_keys = list_known_keys()

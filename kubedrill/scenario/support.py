@@ -26,7 +26,7 @@ _ADVICE_OTHER_DOCKER = (
 )
 _ADVICE_VMS = (
     "or use VMs, which have their own kernel: "
-    f"invoke up --provider {VMS} --name vms, then add --name vms"
+    f"kubedrill up --provider {VMS} --name vms, then add --name vms"
 )
 
 
@@ -67,7 +67,7 @@ def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
     """Return advice on how this machine can get nodes with another kernel."""
     # Current VM images have all features, so this cluster must have been created from an old one.
     if spec.kind.is_vm:
-        return [f"create a new cluster: invoke up --provider {VMS} --name OTHER"]
+        return [f"create a new cluster: kubedrill up --provider {VMS} --name OTHER"]
     # The nodes are pods in another Kubernetes cluster, the host cluster.
     if spec.kind.is_pod:
         return ["use a host cluster whose nodes run Debian or Ubuntu"]

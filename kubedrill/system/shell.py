@@ -448,7 +448,7 @@ def _missing_program(program: str, line: str = "") -> MissingPrerequisite:
     return MissingPrerequisite(
         f"there is no command '{program}' on this machine",
         evidence=evidence,
-        todo=["run: invoke setup"],
+        todo=["run: kubedrill setup"],
     )
 
 

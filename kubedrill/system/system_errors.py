@@ -20,10 +20,13 @@ _OR_OTHER_DISK = f"or {USE_OTHER_DISK_HINT}"
 # Message and advice by errno, for causes that a user can fix. Any other error is a bug in
 # kubedrill, and keeps its traceback.
 _REASONS = {
-    errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _OR_OTHER_DISK)),
+    errno.ENOSPC: (
+        "a disk of this machine is full",
+        ("make room: kubedrill prune", _OR_OTHER_DISK),
+    ),
     errno.EDQUOT: (
         "this user's disk quota is used up",
-        ("make room: invoke prune", _OR_OTHER_DISK),
+        ("make room: kubedrill prune", _OR_OTHER_DISK),
     ),
     errno.EROFS: ("a directory of this machine is read-only", (USE_OTHER_DISK_HINT,)),
     errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _OR_OTHER_DISK)),
@@ -36,7 +39,7 @@ _REASONS = {
     ),
     errno.ENOMEM: (
         "this machine has no memory left",
-        ("remove clusters: invoke status; invoke down --name NAME",),
+        ("remove clusters: kubedrill status; kubedrill down --name NAME",),
     ),
     errno.EMFILE: ("this process may not open more files", ("raise the limit: ulimit -n 4096",)),
     errno.ENFILE: ("this machine cannot open more files", ("see: sysctl fs.file-nr fs.file-max",)),

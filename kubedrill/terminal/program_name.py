@@ -71,9 +71,9 @@ _INVOKE_BEFORE_TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)}){_END_OF_WO
 # Matches 'invoke TASK' if the command acts on one cluster, but does not say on which.
 _COMMAND_WITHOUT_NAME = re.compile(
     r"(?<!`)"  # a command in backticks is only being mentioned
-    rf"\binvoke (?=(?:{'|'.join(ON_ONE_CLUSTER)}){_END_OF_WORD})"
+    rf"\bkubedrill (?=(?:{'|'.join(ON_ONE_CLUSTER)}){_END_OF_WORD})"
     rf"[-\w]+{_END_OF_WORD}"  # the command's first word
-    r"(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"  # none of these flags before the next command
+    r"(?!(?:(?!kubedrill ).)*--(?:name|all|help)\b)"  # none of these flags before the next command
 )
 # A redundant --name is removed from hints, except from commands that delete data: the user may
 # paste those into a terminal with a different default cluster.
@@ -128,7 +128,7 @@ def _without_default_name(text: str) -> str:
     default = re.escape(os.environ.get(CLUSTER_VARIABLE) or DEFAULT_CLUSTER)
     # Keep --name in a command with --config, since that file may name another cluster. The
     # arguments of a command end at the next 'invoke ', '; ' or ': '.
-    arguments = r"(?:(?!invoke |--config|[;:] ).)*?"
-    before_flag = rf"\binvoke (?:{_MAY_OMIT_NAME_PATTERN}){_END_OF_WORD}{arguments}"
+    arguments = r"(?:(?!kubedrill |--config|[;:] ).)*?"
+    before_flag = rf"\bkubedrill (?:{_MAY_OMIT_NAME_PATTERN}){_END_OF_WORD}{arguments}"
     command = rf"({before_flag}) --name {default}{_END_OF_WORD}(?!.*--config)"
     return re.sub(command, r"\1", text)

@@ -1,4 +1,4 @@
-"""Real clusters, one a module: brought up by the same code that `invoke up` calls,
+"""Real clusters, one a module: brought up by the same code that `kubedrill up` calls,
 and taken down whatever happened.
 """
 

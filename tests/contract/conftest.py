@@ -44,7 +44,7 @@ def place(request: pytest.FixtureRequest) -> Iterator[Place]:
     """A provider under test; its clusters are removed at the end."""
     kind: str = request.param
     if kind == "vagrant" and request.config.getoption("slice") is not None:
-        # `invoke test --slice` installs and builds only what containers need.
+        # `kubedrill test --slice` installs and builds only what containers need.
         host.setup(Console(), VMS)
         host.build(Console(), None, AUTO, box=True)
     provider, image = KINDS[kind]()

@@ -69,7 +69,7 @@ class Place:
         return name
 
     def subnet(self) -> IPv4Network:
-        """A free subnet, from the far end of the pool: `invoke up` takes them from the near one."""
+        """A free subnet, from the far end of the pool: `up` takes them from the near one."""
         taken = [*map(IPv4Network, self.provider.used_subnets()), *facts.host_networks()]
         candidates = reversed(list(network.POOL.subnets(new_prefix=24)))
         return next(one for one in candidates if not any(one.overlaps(other) for other in taken))

@@ -96,7 +96,7 @@ class TestOffAndOn:
         assert lifecycle.stop(whole.cluster, Console())
         assert whole.states() == {"stopped"}
         assert not lifecycle.stop(whole.cluster, Console()), "there is nothing to do"
-        with pytest.raises(KubedrillError, match=f"invoke start --name {whole.name}"):
+        with pytest.raises(KubedrillError, match=f"kubedrill start --name {whole.name}"):
             lifecycle.require_running(whole.cluster)
         assert lifecycle.start(whole.cluster, Console())
         assert whole.states() == {"running"}
@@ -109,7 +109,7 @@ class TestOffAndOn:
         assert lifecycle.pause(whole.cluster, Console())
         assert whole.states() == {"paused"}
         assert not lifecycle.pause(whole.cluster, Console())
-        with pytest.raises(KubedrillError, match=f"invoke resume --name {whole.name}"):
+        with pytest.raises(KubedrillError, match=f"kubedrill resume --name {whole.name}"):
             lifecycle.require_running(whole.cluster)
         assert lifecycle.resume(whole.cluster, Console())
         assert whole.states() == {"running"}

@@ -56,7 +56,7 @@ class Fakes:
         """A cluster, unless the title says that there is none."""
         if drill.title == "no cluster":
             raise MissingPrerequisite(
-                "the cluster 'mine' cannot be used", todo=["see `invoke status`"]
+                "the cluster 'mine' cannot be used", todo=["see `kubedrill status`"]
             )
         if drill.title == "unsupported":
             raise Unsupported(
@@ -92,7 +92,9 @@ class Fakes:
             case "full disk":
                 raise OSError(errno.ENOSPC, "No space left on device")
             case "no kubeconfig":
-                raise KubedrillError("no control plane has a kubeconfig", todo=["run: invoke down"])
+                raise KubedrillError(
+                    "no control plane has a kubeconfig", todo=["run: kubedrill down"]
+                )
         return SimpleNamespace(verdict=drill.title, reason=f"why {drill.name}", cause=""), Path(
             "/runs/one"
         )

@@ -1,4 +1,4 @@
-"""Modules that no package holds, loaded by their path as the registry and invoke load them."""
+"""Modules that no package holds, loaded by their path as the registry and kubedrill load them."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ Test = Callable[..., None]
 def seeds(count: int) -> Callable[[Test], Test]:
     """Call a test with `seed` from 0 to `count` - 1. A failure names the seed.
 
-    A plain `invoke test` takes only the first tenth of the seeds.
+    A plain `kubedrill test` takes only the first tenth of the seeds.
     """
     quick = max(1, count // 10)
     shares = [

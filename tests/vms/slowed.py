@@ -71,7 +71,7 @@ def prepare(directory: Path, factor: int, *, has_vms: bool) -> Mapping[str, str]
     qemu = shutil.which(_EMULATOR)
     if qemu is None:
         raise MissingPrerequisite(
-            f"{_EMULATOR} is missing", todo=["run: invoke setup --provider vagrant"]
+            f"{_EMULATOR} is missing", todo=["run: kubedrill setup --provider vagrant"]
         )
     own = directory / f"slowed-{factor}"
     own.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""Run kind (https://kind.sigs.k8s.io) with kubedrill's binaries, for `invoke bench --peer kind`.
+"""Run kind (https://kind.sigs.k8s.io) with kubedrill's binaries, for `kubedrill bench --peer kind`.
 
 kind is built from its Go module. Its node image is built from files of that module (read from the
 module cache, never copied into this repository), and from the same binaries and images that

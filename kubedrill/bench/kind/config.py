@@ -1,4 +1,4 @@
-"""Generate the configuration with which `invoke bench` runs kind, to compare it with kubedrill.
+"""Generate the configuration with which `kubedrill bench` runs kind, to compare it with kubedrill.
 
 `cgroup` is the host's cgroup version, 1 or 2.
 """

@@ -1,4 +1,4 @@
-"""Build the Docker images with which `invoke bench` runs kind, to compare it with kubedrill."""
+"""Build the Docker images with which `kubedrill bench` runs kind, to compare it with kubedrill."""
 
 from __future__ import annotations
 

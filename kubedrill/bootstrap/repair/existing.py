@@ -1,4 +1,4 @@
-"""Find out what already exists of a cluster when `invoke up` starts, and clean up broken parts.
+"""Find out what already exists of a cluster when `kubedrill up` starts, and clean up broken parts.
 
 Remains are removed, and `up` starts from scratch. Of a cluster, the joined nodes are kept.
 """
@@ -169,7 +169,7 @@ def _require_same_settings(spec: ClusterSpec, stored_spec: ClusterSpec) -> None:
                 *_suggest_commands(spec, stored_spec),
                 "as it is: leave those flags out",
                 "or give another --name",
-                f"or remove it first: invoke down --name {spec.name}",
+                f"or remove it first: kubedrill down --name {spec.name}",
             ],
         )
 
@@ -209,10 +209,10 @@ def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> 
     name = stored_spec.name
     commands = []
     if requested_spec.workers > stored_spec.workers:
-        commands.append(f"for one more, as often as needed: invoke add-node --name {name}")
+        commands.append(f"for one more, as often as needed: kubedrill add-node --name {name}")
     if requested_spec.control_planes > stored_spec.control_planes:
         commands.append(
-            f"for one more, as often as needed: invoke add-node --control-plane --name {name}"
+            f"for one more, as often as needed: kubedrill add-node --control-plane --name {name}"
         )
     return commands + _suggest_upgrade(requested_spec, stored_spec)
 
@@ -226,8 +226,8 @@ def _suggest_upgrade(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> l
     name = stored_spec.name
     next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
     if versions.number(versions.minor_of(version)) > versions.number(next_minor):
-        return [f"one minor version at a time: invoke upgrade --to {next_minor} --name {name}"]
-    return [f"for the newer version: invoke upgrade --to {version} --name {name}"]
+        return [f"one minor version at a time: kubedrill upgrade --to {next_minor} --name {name}"]
+    return [f"for the newer version: kubedrill upgrade --to {version} --name {name}"]
 
 
 def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:

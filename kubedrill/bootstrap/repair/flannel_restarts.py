@@ -1,4 +1,4 @@
-"""Restart flannel's pod on nodes where it is stuck, while `invoke up` waits for the cluster.
+"""Restart flannel's pod on nodes where it is stuck, while `kubedrill up` waits for the cluster.
 
 There are two known causes. First, flannel reports its node's pod network to the API with a single
 request. If that request fails, for example while an API server restarts, flannel neither retries

@@ -1,4 +1,4 @@
-"""Decide whether `invoke up` can repair a cluster that has lost nodes, and prepare the repair.
+"""Decide whether `kubedrill up` can repair a cluster that has lost nodes, and prepare the repair.
 
 A lost node can be replaced if a control plane and a quorum of etcd are left. The rule throughout is
 never to delete anything that may hold the user's data.
@@ -140,9 +140,11 @@ def _explain_fatal_loss(
     last_key = control_plane_keys[-1]
     is_only_last_missing = missing_control_planes == [kubeadm_config.node_name(spec, last_key)]
     if has_two_members and is_only_last_missing:
-        remove_node = f"invoke remove-node {last_key} --name {spec.name}"
+        remove_node = f"kubedrill remove-node {last_key} --name {spec.name}"
         todo.append(f"continue with the remaining control plane: {remove_node}")
-    todo.append(f"give up the rest, and create the cluster again: invoke down --name {spec.name}")
+    todo.append(
+        f"give up the rest, and create the cluster again: kubedrill down --name {spec.name}"
+    )
     return KubedrillError(
         f"{spec.name} has lost {', '.join(lost_nodes)}, and {reason}; nothing was changed",
         evidence=evidence,
@@ -180,8 +182,8 @@ def missing_network_error(provider: Provider, name: str) -> NotFound:
         evidence=list_remains(provider, name),
         todo=[
             *_suggest_restore(provider, name),
-            f"give up the rest: invoke down --name {name}",
-            "or make another cluster: invoke up --name OTHER",
+            f"give up the rest: kubedrill down --name {name}",
+            "or make another cluster: kubedrill up --name OTHER",
         ],
     )
 
@@ -202,7 +204,7 @@ def set_lost_disks_aside(provider: Provider, name: str, console: Reporter) -> No
     if isinstance(provider, DiskKeeper):
         for node in provider.lost_disks(name):
             disk = provider.set_aside(name, node)
-            console.say(f"{node} was lost; its disk is kept until `invoke down`: {disk}")
+            console.say(f"{node} was lost; its disk is kept until `kubedrill down`: {disk}")
 
 
 def forget_node(leader: Node, name: str) -> None:
@@ -235,7 +237,7 @@ def _suggest_restore(provider: Provider, name: str) -> list[str]:
     if not checkpoints:
         return []
     newest_checkpoint = checkpoints[-1]
-    return [f"restore a checkpoint: invoke restore {newest_checkpoint} --name {name}"]
+    return [f"restore a checkpoint: kubedrill restore {newest_checkpoint} --name {name}"]
 
 
 def _have_quorum(members: Sequence[Node], clock: Clock) -> bool:

@@ -1,4 +1,4 @@
-"""Detect nodes on which the user has run `kubeadm reset`, so that `invoke up` joins them again.
+"""Detect nodes on which the user has run `kubeadm reset`, so that `kubedrill up` joins them again.
 
 Such a node is reused, not recreated: it keeps its disk, and its Node object keeps its labels and
 taints. Nothing here resets a node or deletes etcd's data.
@@ -52,7 +52,8 @@ def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
                 f"{node.name} looks reset, but its etcd still runs; nothing was changed",
                 todo=[
                     "if you moved /etc/kubernetes and /var/lib/kubelet away, move them back",
-                    f"or finish `kubeadm reset` on that node, then run: invoke up --name {cluster}",
+                    "or finish `kubeadm reset` on that node, then run: "
+                    f"kubedrill up --name {cluster}",
                 ],
             )
 

@@ -1,4 +1,4 @@
-"""The steps of `invoke up` that join control planes and workers with `kubeadm join`.
+"""The steps of `kubedrill up` that join control planes and workers with `kubeadm join`.
 
 Joins run in parallel threads, and nodes that have joined before are skipped.
 """

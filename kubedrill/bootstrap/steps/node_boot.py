@@ -1,4 +1,4 @@
-"""The step of `invoke up` that creates or starts one node, before kubeadm runs on it.
+"""The step of `kubedrill up` that creates or starts one node, before kubeadm runs on it.
 
 A node has booted once its main service runs: HAProxy on the load balancer, otherwise containerd.
 """

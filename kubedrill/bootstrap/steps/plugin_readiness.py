@@ -1,4 +1,4 @@
-"""Steps of `invoke up` for clusters that use the user's network plugin instead of flannel.
+"""Steps of `kubedrill up` for clusters that use the user's network plugin instead of flannel.
 
 A plugin's "agents" are the DaemonSets that set up each node's pod network.
 """

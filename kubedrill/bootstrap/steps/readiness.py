@@ -1,4 +1,4 @@
-"""The final waits of `invoke up`: until the nodes and system pods are ready."""
+"""The final waits of `kubedrill up`: until the nodes and system pods are ready."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Steps of `invoke up` for clusters in which the user has customized Kubernetes components."""
+"""Steps of `kubedrill up` for clusters in which the user has customized Kubernetes components."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     if missing_paths:
         raise KubedrillError(
             f"{spec.name} needs files that no node has any more",
-            todo=[f"name the configuration again: invoke up --name {spec.name} --config FILE"],
+            todo=[f"name the configuration again: kubedrill up --name {spec.name} --config FILE"],
         )
     return [File(path, text, 0o600) for path, text in contents.items()]
 

@@ -81,11 +81,11 @@ def _require_valid_flags(runs: int, files: Sequence[str], peer_name: str) -> Non
         raise InvalidSpec(
             "more than two files cannot be compared",
             evidence=list(files),
-            todo=["name one or two files: invoke bench --compare OLD --compare NEW"],
+            todo=["name one or two files: kubedrill bench --compare OLD --compare NEW"],
         )
     if runs < 1:
         raise InvalidSpec(
-            f"--runs {runs} measures nothing", todo=["use at least 1: invoke bench --runs 1"]
+            f"--runs {runs} measures nothing", todo=["use at least 1: kubedrill bench --runs 1"]
         )
     if peer_name and peer_name not in peer.PEERS:
         raise InvalidSpec(

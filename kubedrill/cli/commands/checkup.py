@@ -42,7 +42,7 @@ class _CommandBuilder:
     kubectl_flags: Sequence[str]
 
     def invoke(self, command: str, *words: str) -> str:
-        return shlex.join(["invoke", command, *self.our_flags, *words])
+        return shlex.join(["kubedrill", command, *self.our_flags, *words])
 
     def kubectl(self, *words: str) -> str:
         return shlex.join(["kubectl", *self.kubectl_flags, *words])
@@ -164,7 +164,7 @@ def _log_in(name: str, context: str, kubeconfig: str) -> Login:
         try:
             login = Login.of(f"{PREFIX}{cluster_name}", kubeconfig)
         except NotFound as error:
-            merge = shlex.join(["invoke", "kubeconfig", "--merge", "--name", cluster_name])
+            merge = shlex.join(["kubedrill", "kubeconfig", "--merge", "--name", cluster_name])
             todo = [f"if the cluster exists: {merge}", *error.todo]
             raise NotFound(error.what, evidence=error.evidence, todo=todo) from error
     login.begin()
@@ -177,7 +177,7 @@ def _read_inventory(login: Login, namespace: str) -> Inventory:
     except CommandFailed as error:
         if "forbidden" not in error.output:
             raise
-        rbac = shlex.join(["invoke", "doctor", "--context", login.context, "--rbac"])
+        rbac = shlex.join(["kubedrill", "doctor", "--context", login.context, "--rbac"])
         todo = [] if namespace else ["examine a namespace of yours: --namespace NAME"]
         todo.append(f"print the permissions for an administrator: {rbac}")
         raise KubedrillError(

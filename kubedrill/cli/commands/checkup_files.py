@@ -91,7 +91,7 @@ def build_cluster_flags_error(*, has_filename: bool, has_name: bool) -> InvalidS
     """Return the error for a command line that has both files and flags for a cluster."""
     todo = [
         "leave out the flags for clusters",
-        "to measure manifests: invoke rehearse --filename PATH",
+        "to measure manifests: kubedrill rehearse --filename PATH",
     ]
     if has_name:
         todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")

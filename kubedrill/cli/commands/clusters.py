@@ -140,10 +140,10 @@ def save_twin(
     if like is None or not target:
         raise InvalidSpec(
             "--save needs --like and a directory",
-            todo=["invoke up --like CONTEXT --save DIRECTORY"],
+            todo=["kubedrill up --like CONTEXT --save DIRECTORY"],
         )
     if has_other_flags:
-        todo = [f"give them when you create the twin: invoke up --config {shlex.quote(target)}"]
+        todo = [f"give them when you create the twin: kubedrill up --config {shlex.quote(target)}"]
         raise InvalidSpec(
             "--save creates no cluster, so it takes no name and no settings for one", todo=todo
         )
@@ -159,7 +159,7 @@ def save_twin(
     try:
         spec_loader.load(directory, {}, console.say)
     except InvalidSpec as error:
-        check = f"invoke up --config {shlex.quote(target)} --dry"
+        check = f"kubedrill up --config {shlex.quote(target)} --dry"
         raise InvalidSpec(
             f"saved the twin in {target}, but by a fault of kubedrill it cannot start as it is",
             evidence=[error.what, *error.evidence],
@@ -171,8 +171,8 @@ def save_twin(
     )
     console.line()
     console.next_commands(
-        (f"invoke scenario ha-failover --config {shlex.quote(target)}", "break it"),
-        (f"invoke up --config {shlex.quote(target)}", "create it"),
+        (f"kubedrill scenario ha-failover --config {shlex.quote(target)}", "break it"),
+        (f"kubedrill up --config {shlex.quote(target)}", "create it"),
     )
 
 
@@ -203,9 +203,9 @@ def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
     node_ssh.provide(bare_cluster, console)
     nodes = several(len(bare_cluster.nodes), "node")
     console.say(f"{bare_cluster.spec.name} has {nodes}, on which kubeadm has not run yet")
-    console.line("invoke course by-hand        # each step, from kubeadm init on")
-    console.line("invoke shell control-plane-1")
-    console.line("invoke course --check")
+    console.line("kubedrill course by-hand        # each step, from kubeadm init on")
+    console.line("kubedrill shell control-plane-1")
+    console.line("kubedrill course --check")
 
 
 def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
@@ -230,10 +230,10 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     console.line()
     console.next_commands(
         ("kubectl get nodes", f"the context {user_config.PREFIX}{name} is current"),
-        ("invoke shell control-plane-1", "open a shell in a node"),
-        ("invoke scenario --list", "break it, and measure the downtime"),
-        ("invoke course", "lessons, and broken clusters to repair"),
-        ("invoke down", "delete it"),
+        ("kubedrill shell control-plane-1", "open a shell in a node"),
+        ("kubedrill scenario --list", "break it, and measure the downtime"),
+        ("kubedrill course", "lessons, and broken clusters to repair"),
+        ("kubedrill down", "delete it"),
     )
 
 
@@ -247,7 +247,7 @@ def _print_export_command(console: Console) -> None:
 def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> ClusterSpec:
     """Return the stored spec of the existing cluster, overridden by the settings the user gave.
 
-    This lets a plain `invoke up --name NAME` repair any cluster. If the cluster does not exist,
+    This lets a plain `kubedrill up --name NAME` repair any cluster. If the cluster does not exist,
     return `requested_spec`.
     """
     provider.check()
@@ -349,6 +349,6 @@ def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
         raise InvalidSpec(
             "invalid cluster configuration (the flags)",
             evidence=problems,
-            todo=["see the flags: invoke up --help"],
+            todo=["see the flags: kubedrill up --help"],
         )
     return values

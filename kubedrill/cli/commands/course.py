@@ -94,7 +94,7 @@ def list_labs(console: Console, domain: str | None, language: str) -> None:
     """Print the labs by domain, or those of one domain."""
     if domain and domain not in curriculum.domains():
         domains = f"domains: {', '.join(curriculum.domains())}"
-        todo = ["see all labs: invoke course --list"]
+        todo = ["see all labs: kubedrill course --list"]
         raise InvalidSpec(f"there is no domain '{domain}'", evidence=[domains], todo=todo)
     language = syllabus.choose_language(language)
     lines = overview.format_labs_page(
@@ -119,7 +119,7 @@ def _build_no_page_error(
         problem += f"; this topic has the labs: {', '.join(labs_of_topic)}"
     elif guesses and name not in habits.ADVICE_BY_COURSE_WORD:
         problem += f"; did you mean '{guesses[0]}'?"
-    todo = habits.advise_course_flag(name, []) or ["see all labs: invoke course --list"]
+    todo = habits.advise_course_flag(name, []) or ["see all labs: kubedrill course --list"]
     return InvalidSpec(problem, todo=todo)
 
 
@@ -144,7 +144,7 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
     }
     if lab in curriculum.domains():
         raise InvalidSpec(
-            f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"]
+            f"{lab} is a domain, not a lab", todo=[f"see its labs: kubedrill course {lab}"]
         )
     named_lab = catalogue.find_lab(lab_by_lesson.get(lab, lab)) if lab else None
 
@@ -210,10 +210,10 @@ def _build_unfit_error(
 ) -> KubedrillError:
     if exam_flags:
         purpose = "an exam"
-        command = f"invoke course {exam_flags} --name {exam.OPEN_LAB_NAME}"
+        command = f"kubedrill course {exam_flags} --name {exam.OPEN_LAB_NAME}"
     else:
         purpose = f"the lab {lab.name}"
-        command = f"invoke course --break {lab.name} --name {lab.name}"
+        command = f"kubedrill course --break {lab.name} --name {lab.name}"
     return KubedrillError(
         f"{name} cannot be used for {purpose}: {obstacles[0]}",
         evidence=obstacles[1:],
@@ -245,7 +245,7 @@ def _undo_lab(
     if any(lab.checkpoint for lab in labs):
         console.say(
             "the checkpoint is removed, but the nodes run from its images, "
-            "which stay until `invoke down`"
+            "which stay until `kubedrill down`"
         )
     return lab_cluster
 
@@ -261,9 +261,9 @@ def _require_no_exam(name: str) -> None:
         f"an exam is running in {name}: "
         "until it ends there are no hints, solutions, single checks or other labs",
         todo=[
-            f"see its tasks: invoke course --exam --name {name}",
-            f"{hand_in}: invoke course --exam --check --name {name}",
-            f"or give it up: invoke course --undo --name {name}",
+            f"see its tasks: kubedrill course --exam --name {name}",
+            f"{hand_in}: kubedrill course --exam --check --name {name}",
+            f"or give it up: kubedrill course --undo --name {name}",
         ],
     )
 
@@ -390,7 +390,7 @@ def _find_lab_of_task(name: str, number: str) -> str:
     if open_exam is None:
         problem = f"{number} would be a task of an exam, but no exam is open in {name}"
         raise InvalidSpec(
-            problem, todo=["name the lab instead; see all labs: invoke course --list"]
+            problem, todo=["name the lab instead; see all labs: kubedrill course --list"]
         )
     return open_exam.labs[parse_task_number(open_exam, number) - 1]
 
@@ -416,7 +416,7 @@ def _read_progress(name: str) -> LabProgress:
     if progress is None:
         raise KubedrillError(
             f"no lab is open in the cluster '{name}'",
-            todo=[f"begin one: invoke course --break --name {name}"],
+            todo=[f"begin one: kubedrill course --break --name {name}"],
         )
     return progress
 
@@ -428,15 +428,15 @@ def _read_open_lab(name: str) -> tuple[CourseLab, LabProgress]:
     if not progress.is_clock_running:
         todo = [
             "if it was interrupted, run it again",
-            f"or clean up: invoke course --undo --name {name}",
+            f"or clean up: kubedrill course --undo --name {name}",
         ]
         raise KubedrillError(
             f"the last --break, --exam or --undo in {name} has not finished", todo=todo
         )
     if progress.lab == exam.OPEN_LAB_NAME:
         todo = [
-            f"see the result: invoke course --exam --check --name {name}",
-            "or: invoke course --solution NUMBER",
+            f"see the result: kubedrill course --exam --check --name {name}",
+            "or: kubedrill course --solution NUMBER",
         ]
         raise KubedrillError(f"the exam in {name} is handed in", todo=todo)
     return catalogue.find_lab(progress.lab), progress
@@ -452,7 +452,7 @@ def _choose_next_lab(spec: ClusterSpec) -> CourseLab:
     if not fitting_labs:
         raise KubedrillError(
             f"no lab fits {spec.name}",
-            todo=["use a new cluster: invoke course --break --name repair"],
+            todo=["use a new cluster: kubedrill course --break --name repair"],
         )
     upcoming = study.list_upcoming(fitting_labs, solved_labs, progress.lab if progress else "")
     return upcoming[0] if upcoming else random.choice(fitting_labs)

@@ -24,11 +24,11 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
         console.say(f"there is no cluster '{name}'; nothing was removed")
     else:
         existing = platform.provider.clusters()
-        advice = "see: invoke status"
+        advice = "see: kubedrill status"
         # The user probably gave no name, and meant the only cluster. `down` never guesses, so
         # suggest the command.
         if len(existing) == 1 and name == program_name.DEFAULT_CLUSTER:
-            advice = f"to delete it with all its data: invoke down --name {existing[0]}"
+            advice = f"to delete it with all its data: kubedrill down --name {existing[0]}"
         raise NotFound(
             f"there is no cluster '{name}'",
             evidence=[f"clusters: {', '.join(existing) or 'none'}"],
@@ -52,5 +52,5 @@ def _remove_clusters(console: Console, platform: cluster.Platform) -> None:
         list_removable_clusters(platform.provider),
         act=lambda name: remove_cluster(platform.provider, name, console),
         what="some clusters could not be removed completely",
-        todo=lambda _: "when no other process uses them, run: invoke down --all",
+        todo=lambda _: "when no other process uses them, run: kubedrill down --all",
     )

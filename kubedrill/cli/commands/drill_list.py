@@ -23,7 +23,7 @@ _USERS_HEADING = "Your drills"
 _LEGEND = (
     "1+2: one control-plane node and two workers. slow: --all skips it without --slow",
     "Times are from 2 cores (VMs: emulated), without the creation of the cluster.",
-    "Run one: invoke scenario NAME",
+    "Run one: kubedrill scenario NAME",
 )
 # The minimum width of a title in columns, even if its line must then wrap.
 _MIN_TITLE_WIDTH = 20

@@ -59,7 +59,7 @@ def heal(console: Console, name: str) -> None:
             act=lambda cluster_name: _heal_cluster(console, cluster_name),
             what="some clusters could not be healed",
             todo=lambda cluster_name: (
-                f"when {cluster_name} can be reached, run: invoke heal --name {cluster_name}"
+                f"when {cluster_name} can be reached, run: kubedrill heal --name {cluster_name}"
             ),
         )
 
@@ -150,7 +150,7 @@ def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) ->
         raise KubedrillError(
             f"{error.what}, and some faults of {name} can only be undone while one does",
             evidence=[entry.fault for entry in entries],
-            todo=[f"invoke start --name {name}", f"then: invoke heal --name {name}"],
+            todo=[f"kubedrill start --name {name}", f"then: kubedrill heal --name {name}"],
         ) from None
 
 
@@ -239,7 +239,7 @@ def _build_no_report_error(runs: Path, drill: str) -> NotFound:
     problem = f"there is no report of {drill}" if drill else "there is no report"
     if drill and drill_names:
         problem += did_you_mean(drill, sorted(drill_names))
-    return NotFound(problem, todo=["run a drill first: invoke scenario NAME"])
+    return NotFound(problem, todo=["run a drill first: kubedrill scenario NAME"])
 
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:
@@ -314,7 +314,9 @@ def _build_no_history_error(skipped_count: int) -> NotFound:
         return NotFound(
             "nothing is recorded yet",
             evidence=[f"there is no line in {history.file()}"],
-            todo=["each new cluster and each drill adds one: invoke up, invoke scenario hello"],
+            todo=[
+                "each new cluster and each drill adds one: kubedrill up, kubedrill scenario hello"
+            ],
         )
     return NotFound(
         "the recorded figures cannot be read",

@@ -39,7 +39,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
             # With its last fault gone, an open lab is over.
             fault_journals.lab_file(name).unlink(missing_ok=True)
         else:
-            console.line(f"the journal has more entries; undo them: invoke heal --name {name}")
+            console.line(f"the journal has more entries; undo them: kubedrill heal --name {name}")
 
 
 @contextlib.contextmanager
@@ -69,7 +69,7 @@ def _list_drop_commands(name: str) -> list[str]:
     commands = []
     for entry_id in journal.ids():
         fault = faults.get(entry_id, fault_journals.UNREADABLE)
-        command = f"invoke heal --drop {shlex.quote(entry_id)} --name {name}"
+        command = f"kubedrill heal --drop {shlex.quote(entry_id)} --name {name}"
         commands.append(f"if {fault} can never be undone, give it up: {command}")
     return commands
 
@@ -104,7 +104,8 @@ def _describe_dropped(name: str, entry_id: str, entry: Entry | None) -> list[str
     if entry is None:
         return [
             f"dropped {entry_id} of {name}: {fault_journals.UNREADABLE}",
-            f"its fault is unknown, and may remain; check the cluster: invoke status --name {name}",
+            "its fault is unknown, and may remain; check the cluster: "
+            f"kubedrill status --name {name}",
         ]
     steps = [str(step) for step in (entry.whole, *entry.undo) if step is not None]
     lines = [

@@ -35,11 +35,11 @@ def require_valid_flags(
     begins_exam = is_exam and not check and not lab
     if seed and not begins_exam:
         raise InvalidSpec(
-            "--seed chooses the tasks of a new exam", todo=["invoke course --exam --seed WORD"]
+            "--seed chooses the tasks of a new exam", todo=["kubedrill course --exam --seed WORD"]
         )
     if form and not begins_exam:
         raise InvalidSpec(
-            "--form chooses the form of a new exam", todo=["invoke course --exam --form repairs"]
+            "--form chooses the form of a new exam", todo=["kubedrill course --exam --form repairs"]
         )
     if form and form not in exam.MINUTES_BY_FORM:
         todo = [
@@ -49,7 +49,7 @@ def require_valid_flags(
         raise InvalidSpec(f"an exam has no form {form[:50]!r}", todo=todo)
     if as_json and not (is_exam and check):
         raise InvalidSpec(
-            "--json is for the result of an exam", todo=["invoke course --exam --check --json"]
+            "--json is for the result of an exam", todo=["kubedrill course --exam --check --json"]
         )
     if is_exam and lab:
         _require_task_number(lab, check=check)
@@ -62,9 +62,9 @@ def require_valid_flags(
 def _require_task_number(argument: str, *, check: bool) -> None:
     """Raise unless the positional argument of `--exam` asks to show one task by its number."""
     if not argument.isdecimal():
-        todo = ["for a certain set: invoke course --exam --seed WORD"]
+        todo = ["for a certain set: kubedrill course --exam --seed WORD"]
         if argument in exam.MINUTES_BY_FORM:
-            todo = [f"for that form: invoke course --exam --form {argument}"]
+            todo = [f"for that form: kubedrill course --exam --form {argument}"]
         raise InvalidSpec("an exam chooses its labs itself", todo=todo)
     if check:
         todo = ["to hand in all open tasks, leave the number out"]
@@ -121,7 +121,7 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
     open_exam = _read_exam(name)
     number = parse_task_number(open_exam, word)
     if not open_exam.has_ended and not _is_task_open(name, open_exam, number):
-        todo = [f"see the open task: invoke course --exam --name {name}"]
+        todo = [f"see the open task: kubedrill course --exam --name {name}"]
         raise InvalidSpec(
             f"task {number} is not open: this exam has one task after another", todo=todo
         )
@@ -139,7 +139,9 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
         progress = practice.load_progress(name)
         is_last_task_open = _is_task_open(name, open_exam, len(open_exam.labs))
         if as_json and not (open_exam.has_ended or is_last_task_open):
-            todo = [f"hand in this task without --json: invoke course --exam --check --name {name}"]
+            todo = [
+                f"hand in this task without --json: kubedrill course --exam --check --name {name}"
+            ]
             raise InvalidSpec(
                 "the exam has no result before its last task; nothing was handed in", todo=todo
             )
@@ -203,6 +205,6 @@ def _read_exam(name: str) -> Exam:
     open_exam = exam.load_open_exam(name)
     if open_exam is None:
         raise KubedrillError(
-            f"no exam is open in {name}", todo=[f"begin one: invoke course --exam --name {name}"]
+            f"no exam is open in {name}", todo=[f"begin one: kubedrill course --exam --name {name}"]
         )
     return open_exam

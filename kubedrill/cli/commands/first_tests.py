@@ -1,4 +1,4 @@
-"""Run the tests of `invoke test` without flags: the quick unit tests, and then one drill.
+"""Run the tests of `kubedrill test` without flags: the quick unit tests, and then one drill.
 
 The drill runs exactly as it does for users, on a temporary cluster.
 """
@@ -26,7 +26,7 @@ from kubedrill.terminal.console import Console
 DRILL = "ha-failover"
 PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."
 # The line that follows a successful run, to point to the tests that did not run.
-LEFT_OUT = ("More tests: invoke test --help",)
+LEFT_OUT = ("More tests: kubedrill test --help",)
 _PYTEST_OPTIONS = (
     "-m",
     "not vagrant and not slow and not thorough",

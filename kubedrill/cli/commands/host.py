@@ -180,7 +180,7 @@ def list_versions(console: Console) -> None:
     platform = cluster.local_platform(console)
     rows = available.rows(platform.docker)
     console.table(("kubernetes", "source", "versions", "what it takes"), rows)
-    console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
+    console.line("create a cluster with one of them: kubedrill up --kubernetes VERSION")
 
 
 def pod_image(
@@ -205,7 +205,7 @@ def pod_image(
 
     pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
-        command = f"invoke up --provider {PODS} --context CTX --image {pushed_name}"
+        command = f"kubedrill up --provider {PODS} --context CTX --image {pushed_name}"
         console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds the image; load it into each host: docs/nodes-as-pods.md")
@@ -216,7 +216,7 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
 
     Args:
         dry: only list what would be removed.
-        everything: also remove the builds that the next `invoke up` would use.
+        everything: also remove the builds that the next `kubedrill up` would use.
     """
     docker = cluster.local_platform(console).docker
     needed = _find_needed_builds(docker, keep_current=not everything)
@@ -228,7 +228,7 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
         rows = [(build.kind, build.name, str(build.mebibytes)) for build in removed]
         console.table(("what", "name", "MiB"), rows)
     for line in failures:
-        console.say(f"not removed: {line}; when nothing uses it any more, run: invoke prune")
+        console.say(f"not removed: {line}; when nothing uses it any more, run: kubedrill prune")
     if removed:
         size = sum(build.mebibytes for build in removed)
         console.say(f"{size} MiB {'would be' if dry else 'are'} free again")
@@ -241,7 +241,7 @@ def _find_needed_builds(docker: Docker, *, keep_current: bool) -> frozenset[str]
     """Return the builds to keep, by content address: the hash of its inputs in a build's name.
 
     Args:
-        keep_current: include the builds that the next `invoke up` would use.
+        keep_current: include the builds that the next `kubedrill up` would use.
     """
     needed = pruning.in_use(docker, paths.state() / "vagrant")
     # Keep the loaded builds of existing clusters. Without them, repairing a cluster or adding a

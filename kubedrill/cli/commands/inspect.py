@@ -41,7 +41,7 @@ def components(
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
             f"there is no component '{component}'{spec.did_you_mean(component, inspect.NAMES)}",
-            todo=["see all components: invoke components"],
+            todo=["see all components: kubedrill components"],
         )
     platform = cluster.local_platform(console)
     named_cluster = cluster.attach(platform.provider, name)

@@ -47,10 +47,10 @@ def check_flags(
             "--plan and --night are for kubedrill's own matrix, not --config", todo=todo
         )
     if plan and not runs:
-        todo = ["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"]
+        todo = ["kubedrill matrix --json >FILE, and: kubedrill matrix --run --plan FILE"]
         raise InvalidSpec("--plan needs --run", todo=todo)
     if plan and night:
-        todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
+        todo = ["kubedrill matrix --night N --json >FILE, and: kubedrill matrix --run --plan FILE"]
         raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
 
 
@@ -64,7 +64,7 @@ def check_night_flags(
 ) -> None:
     """Raise InvalidSpec if --out or --join does not go with the other flags."""
     if join and (out or runs or has_other_flag):
-        raise InvalidSpec("--join takes no other flag", todo=["invoke matrix --join DIRECTORY"])
+        raise InvalidSpec("--join takes no other flag", todo=["kubedrill matrix --join DIRECTORY"])
     if out and not runs:
         raise InvalidSpec("--out needs --run", todo=["add --run"])
     if publishes_all and not runs:
@@ -163,7 +163,7 @@ def run(
     Args:
         shard: 'K/N', a part of the jobs; '' for all.
         job: the name of the only job to run; '' for all.
-        plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the
+        plan: a file that `kubedrill matrix --json` printed, perhaps on another host; '' to make the
             plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
         own: the plan of the user's file; None for kubedrill's own matrix.
@@ -317,7 +317,7 @@ def _describe_shared_settings(cells: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _find_go_version() -> str:
-    """Return the version of the Go that builds here; '' until `invoke setup` has installed Go."""
+    """Return the version of the Go that builds here; '' until `setup` has installed Go."""
     try:
         return components.go_version()
     except (MissingPrerequisite, CommandFailed):
@@ -340,7 +340,7 @@ def _read_plan(file: Path) -> Sequence[Job]:
         raise InvalidSpec(
             f"{file} is no plan",
             evidence=[str(error)],
-            todo=["create one: invoke matrix --json >FILE"],
+            todo=["create one: kubedrill matrix --json >FILE"],
         ) from error
 
 
@@ -378,7 +378,9 @@ def _choose_night(rotation: Rotation, night_flag: str) -> Night:
 
 
 def _suggest_listing(jobs: Sequence[Job]) -> str:
-    return "invoke matrix --config FILE" if any(job.entry for job in jobs) else "invoke matrix"
+    return (
+        "kubedrill matrix --config FILE" if any(job.entry for job in jobs) else "kubedrill matrix"
+    )
 
 
 def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job]:
@@ -388,7 +390,7 @@ def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job
         if job_name not in names:
             todo = [f"see the jobs: {_suggest_listing(jobs)}"]
             if not any(job.entry for job in jobs):
-                todo.append("each night has jobs of its own: invoke matrix --night N")
+                todo.append("each night has jobs of its own: kubedrill matrix --night N")
             raise NotFound(
                 f"there is no job '{job_name}'{did_you_mean(job_name, names)}", todo=todo
             )

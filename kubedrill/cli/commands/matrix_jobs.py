@@ -1,4 +1,4 @@
-"""Run jobs of the nightly matrix on this host, one after another: `invoke matrix --run`."""
+"""Run jobs of the nightly matrix on this host, one after another: `kubedrill matrix --run`."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ def _run_job(
     except KubedrillError as error:
         fail(error)
         for indexes in indexes_by_group:
-            ledger.end_unfinished(indexes, outcomes.ERROR, f"invoke setup failed: {error.what}")
+            ledger.end_unfinished(indexes, outcomes.ERROR, f"kubedrill setup failed: {error.what}")
         return
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
         if not group.drills:  # a request without names would run all drills

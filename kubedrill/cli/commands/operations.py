@@ -31,7 +31,7 @@ def stop(console: Console, name: str) -> None:
             console.say(f"stopping the nodes deletes: {loss}")
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
-    console.say(f"{name} is {state}; start it with: invoke start --name {name}")
+    console.say(f"{name} is {state}; start it with: kubedrill start --name {name}")
 
 
 def start(console: Console, name: str) -> None:
@@ -53,7 +53,7 @@ def pause(console: Console, name: str) -> None:
         if not has_changed and "paused" not in lifecycle.states(target).values():
             lifecycle.require_running(target)
     state = "paused" if has_changed else "already paused"
-    console.say(f"{name} is {state}; resume it with: invoke resume --name {name}")
+    console.say(f"{name} is {state}; resume it with: kubedrill resume --name {name}")
 
 
 def resume(console: Console, name: str) -> None:
@@ -86,9 +86,9 @@ def checkpoint(
         raise InvalidSpec(
             "name a new checkpoint, or use one of --list and --remove",
             todo=[
-                f"create one: invoke checkpoint NAME --name {name}",
-                f"list them: invoke checkpoint --list --name {name}",
-                f"remove one: invoke checkpoint --remove NAME --name {name}",
+                f"create one: kubedrill checkpoint NAME --name {name}",
+                f"list them: kubedrill checkpoint --list --name {name}",
+                f"remove one: kubedrill checkpoint --remove NAME --name {name}",
             ],
         )
     if listing:
@@ -107,12 +107,14 @@ def _create_checkpoint(console: Console, checkpoint: str, name: str, *, delete_d
         )
     nodes = several(len(created.nodes), "node")
     console.say(f"checkpoint {created.name}: {nodes}, {created.mebibytes} MiB")
-    console.line(f"invoke restore {created.name} --name {name}    # undoes all changes from now on")
+    console.line(
+        f"kubedrill restore {created.name} --name {name}    # undoes all changes from now on"
+    )
 
 
 def _remove_checkpoint(console: Console, checkpoint: str, name: str) -> None:
     with lock_cluster(console, name) as (platform, target):
-        require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
+        require_healed(name)  # `kubedrill heal` may need this checkpoint to undo a drill
         checkpoints.remove(platform.provider, target, checkpoint)
     console.say(f"removed checkpoint {checkpoint} of {name}")
 
@@ -156,8 +158,8 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     with lock_cluster(console, name) as (platform, before):
-        # `invoke heal` refuses to remove a node that a drill added if it holds user data, so this
-        # command is the only way to get rid of such a node.
+        # `kubedrill heal` refuses to remove a node that a drill added if it holds user data, so
+        # this command is the only way to get rid of such a node.
         if not _are_all_faults_added_nodes(name):
             require_healed(name)
         after = scaling.remove(platform.provider, before, node, console, delete_data=delete_data)
@@ -283,7 +285,7 @@ def run_registry(console: Console, name: str, source: str, upstream: str) -> Non
                 registry = registries.lab_registry(target.nodes, console.say, binary)
             console.say(
                 f"the registry is at {registry.url}; push images to it with: "
-                f"invoke load IMAGE --registry --name {name}"
+                f"kubedrill load IMAGE --registry --name {name}"
             )
 
 
@@ -292,7 +294,7 @@ def require_healed(name: str) -> None:
     fault_journals.require_no_lab(name)
     if not Journal.of(name).is_empty():
         raise KubedrillError(
-            f"{name} still has faults of a drill", todo=[f"undo them: invoke heal --name {name}"]
+            f"{name} still has faults of a drill", todo=[f"undo them: kubedrill heal --name {name}"]
         )
 
 
@@ -308,7 +310,7 @@ def _list_checkpoints(console: Console, name: str) -> None:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)
     else:
         console.line(
-            f"{name} has no checkpoint; create one with: invoke checkpoint NAME --name {name}"
+            f"{name} has no checkpoint; create one with: kubedrill checkpoint NAME --name {name}"
         )
 
 

@@ -74,10 +74,10 @@ def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
             guess = suggest_similar(name, [*EVENTS, *drill_by_name])
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
-                todo=[_describe_events(), "see all drills: invoke scenario --list"],
+                todo=[_describe_events(), "see all drills: kubedrill scenario --list"],
             )
         if drill_by_name[name].runbook:  # it runs a user's script, whose changes are permanent
-            command = f"invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"
+            command = f"kubedrill scenario {name} --name CLUSTER --service NAMESPACE/NAME"
             todo = [f"run it as a drill: {command}"]
             raise InvalidSpec(f"{name} has no undo, so it cannot be an event", todo=todo)
     return [drill_by_name[name] for name in drill_names]

@@ -40,7 +40,7 @@ def export_probe_image(console: Console, target: str, *, overwrite: bool) -> Non
 
     pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
-        command = f"invoke measure --context NAME --image {pushed_name}"
+        command = f"kubedrill measure --context NAME --image {pushed_name}"
         console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds {HELLO}")
@@ -81,7 +81,7 @@ def measure(
     flags = cluster_flags(name, context, kubeconfig)
     if not (context or kubeconfig):
         # Treat a kubedrill cluster like any other, and use its context. Opening it by name would
-        # lock it, and `invoke upgrade` could then not change it during the measurement.
+        # lock it, and `kubedrill upgrade` could then not change it during the measurement.
         context = f"{PREFIX}{name or 'lab'}"
     login = Login.of(context, kubeconfig)
     remote_cluster = foreign.attach(login, image or HELLO, pull_secret)

@@ -1,4 +1,4 @@
-"""Check what a cluster that kubedrill did not create allows: `invoke doctor --context`."""
+"""Check what a cluster that kubedrill did not create allows: `kubedrill doctor --context`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The commands that move a build between machines: `invoke build --save` and `--load`."""
+"""The commands that move a build between machines: `kubedrill build --save` and `--load`."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def save(
             docker, built, location, console.say, overwrite=overwrite
         )
     _say_contents(console, "saved", description)
-    console.line(f"load it with: invoke build --load {shlex.quote(pinned_location)}")
+    console.line(f"load it with: kubedrill build --load {shlex.quote(pinned_location)}")
 
 
 def load(console: Console, kubernetes: str | None, origin: str) -> None:
@@ -68,7 +68,7 @@ def load(console: Console, kubernetes: str | None, origin: str) -> None:
     _say_contents(console, "loaded", description)
     is_default_version = loaded.is_wanted(versions.DEFAULT, description.kubernetes)
     flag = "" if is_default_version else f" --kubernetes {description.kubernetes.removeprefix('v')}"
-    console.line(f"create a cluster from it: invoke up{flag}")
+    console.line(f"create a cluster from it: kubedrill up{flag}")
 
 
 def _resolve_version(kubernetes: str | None) -> str:

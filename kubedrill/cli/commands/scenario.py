@@ -208,7 +208,7 @@ def _require_known_drills(
     names = request.names
     if request.compare:
         series_flags.require_commas(request.compare, names, drill_names)
-    todo = ["see all drills: invoke scenario --list", "or run all: invoke scenario --all"]
+    todo = ["see all drills: kubedrill scenario --list", "or run all: kubedrill scenario --all"]
     unknown_names = [name for name in names if name not in drill_names]
     if unknown_names:
         evidence = [f"'{name}'{spec.did_you_mean(name, drill_names)}" for name in unknown_names]

@@ -44,7 +44,7 @@ def require_unchanged_clusters(series: RunSeries, drill: Scenario, request: Dril
             f"{drill.name} has no undo, so its runs cannot share the cluster '{request.cluster}'",
             todo=[
                 "give each run a new cluster: write --fresh in place of --name",
-                f"or save the cluster: invoke checkpoint before --name {request.cluster}",
+                f"or save the cluster: kubedrill checkpoint before --name {request.cluster}",
                 "and then restore it before each run: add --from-checkpoint before",
             ],
         )

@@ -49,7 +49,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
         document = json.dumps([_describe_for_json(status) for status in statuses], indent=1)
         raw(adapt_hints(document, keep_names=True) + "\n")
     elif not cluster_names:
-        console.line("there is no cluster; create one with: invoke up")
+        console.line("there is no cluster; create one with: kubedrill up")
     else:
         for report in reports:
             _print_status(console, report.status, report.pending_services)
@@ -84,7 +84,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
     # During a lab, advice on repairs would give away the solution.
     if fault_journals.has_lab(status.name):
         console.line(
-            f"a lab is open here, for you to repair: invoke course --check --name {status.name}"
+            f"a lab is open here, for you to repair: kubedrill course --check --name {status.name}"
         )
     else:
         for line in _list_next_steps(status):
@@ -92,7 +92,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
     _print_remarks(console, status)
     if pending_services:
         console.line(f"without an address: {', '.join(pending_services)}")
-        console.line(f"to give them one: invoke up --load-balancer --name {status.name}")
+        console.line(f"to give them one: kubedrill up --load-balancer --name {status.name}")
 
 
 def _print_remarks(console: Console, status: ClusterStatus) -> None:
@@ -139,7 +139,9 @@ def _list_next_steps(status: ClusterStatus) -> list[str]:
     if status.has_version_advice:
         return lines
     if status.reset or unregistered:
-        lines.append(f"repair the cluster: invoke up --name {status.name}")
+        lines.append(f"repair the cluster: kubedrill up --name {status.name}")
     elif status.api != ANSWERS and not status.has_api_advice:
-        lines.append(f"if it is not starting just now, repair it: invoke up --name {status.name}")
+        lines.append(
+            f"if it is not starting just now, repair it: kubedrill up --name {status.name}"
+        )
     return lines

@@ -85,7 +85,7 @@ def _require_valid_slice(number: str, *, has_conflicting_flag: bool) -> None:
             evidence=[
                 "--slice takes a number, and cannot be combined with --unit, --all or --vagrant"
             ],
-            todo=["invoke test --slice 1"],
+            todo=["kubedrill test --slice 1"],
         )
 
 
@@ -123,12 +123,12 @@ def run_in_emulated_host(processor: str, keyword: str, other_flags: Mapping[str,
     if processor not in _PROCESSORS:
         raise InvalidSpec(
             f"--host takes {' or '.join(_PROCESSORS)}, not '{processor}'",
-            todo=["to choose checks: invoke test --host --keyword hello"],
+            todo=["to choose checks: kubedrill test --host --keyword hello"],
         )
     conflicts = [f"--{flag}" for flag, is_given in other_flags.items() if is_given]
     if conflicts:
         raise InvalidSpec(
-            f"--host cannot be combined with {', '.join(conflicts)}", todo=["invoke test --host"]
+            f"--host cannot be combined with {', '.join(conflicts)}", todo=["kubedrill test --host"]
         )
     _require_checkout()
     arguments = ["--verbose", f"--host-processor={processor}", "-m", "host"]
@@ -141,7 +141,7 @@ def _require_checkout() -> None:
     if paths.is_installed():
         raise MissingPrerequisite(
             "the tests are not part of the installed package",
-            todo=["run them in a clone: invoke test"],
+            todo=["run them in a clone: kubedrill test"],
         )
 
 

@@ -39,8 +39,8 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
 
     if child_exit.status < 0 and not child_exit.interrupted:
         reason = f"signal {-child_exit.status} ended the drills"
-        console.line(f"{reason}; undo the faults that they left: invoke heal")
-        console.line("their cluster may remain; to see it: invoke status")
+        console.line(f"{reason}; undo the faults that they left: kubedrill heal")
+        console.line("their cluster may remain; to see it: kubedrill status")
         ledger.end_unfinished(indexes, outcomes.ERROR, reason)
     elif child_exit.interrupted or child_exit.status > 128:
         if not child_exit.interrupted:  # only the child got the signal

@@ -99,7 +99,7 @@ def describe(drills: Sequence[DrillOutcome], source: SourceWorkloads | None) -> 
     source = source or _find_unread_source(finished)
     if source is None:
         return []
-    checkup = shlex.join(["invoke", "checkup", "--context", source.context])
+    checkup = shlex.join(["kubedrill", "checkup", "--context", source.context])
     if source.predicted is None:
         uncovered = f"the result does not cover the workloads of {source.context}"
         return [printable(f"{uncovered}: {source.why_unread}; to check them: {checkup}")]

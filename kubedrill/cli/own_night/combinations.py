@@ -71,7 +71,7 @@ class FileCheck:
     def _describe_unknown_drill(self, entry: FileEntry) -> FileProblem:
         guess = did_you_mean(entry.drill, list(self._drills))
         todo = (
-            "name the entry's drill with `drill`; see all drills: invoke scenario --list",
+            "name the entry's drill with `drill`; see all drills: kubedrill scenario --list",
             f"your own drills belong in {self._file.directory / 'scenarios'}",
         )
         return FileProblem(entry.drill_line, f"there is no drill '{entry.drill}'{guess}", todo=todo)

@@ -41,7 +41,7 @@ _REFUSALS_BY_FLAG = {
     "fresh": "each drill gets a new cluster anyway",
     "like": (
         "its jobs depend on files alone; save the twin with "
-        "`invoke up --like CONTEXT --save twin`, and write config: twin"
+        "`kubedrill up --like CONTEXT --save twin`, and write config: twin"
     ),
 }
 

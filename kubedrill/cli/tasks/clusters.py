@@ -60,7 +60,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
             "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto"
         ),
         "keep": "keep the nodes if the bring-up fails",
-        "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
+        "bare": "only create nodes, on which you run kubeadm yourself: kubedrill course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
         "delete_data": (
             "replace a node that has not finished joining, even if that deletes its volumes"
@@ -120,11 +120,11 @@ def up(
     --like.
 
     Examples:
-        invoke up  # one control plane and two workers
-        invoke up --name ha --control-planes 3
-        invoke up --workers 3 --zones 3 --apply k8s/
-        invoke up --like production
-        invoke up --config kubeadm-config.yaml --control-planes 3
+        kubedrill up  # one control plane and two workers
+        kubedrill up --name ha --control-planes 3
+        kubedrill up --workers 3 --zones 3 --apply k8s/
+        kubedrill up --like production
+        kubedrill up --config kubeadm-config.yaml --control-planes 3
     """
     from kubedrill.cli.commands import clusters
 
@@ -189,8 +189,8 @@ def status(_: Context, name: str | None = None, json: bool = False) -> int:
     The exit status is 1 if anything is unhealthy.
 
     Examples:
-        invoke status
-        invoke status shop --json
+        kubedrill status
+        kubedrill status shop --json
     """
     from kubedrill.cli.commands import status as command
 
@@ -216,8 +216,8 @@ def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
     Input, output and exit status pass unchanged.
 
     Examples:
-        invoke exec worker-1 crictl ps -a
-        invoke exec --name shop worker-1 "crictl ps | wc -l"
+        kubedrill exec worker-1 crictl ps -a
+        kubedrill exec --name shop worker-1 "crictl ps | wc -l"
     """
     from kubedrill.cli.commands import clusters
 
@@ -236,7 +236,7 @@ def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     """Open a shell in a node.
 
     Examples:
-        invoke shell control-plane-1
+        kubedrill shell control-plane-1
     """
     from kubedrill.cli.commands import clusters
 
@@ -259,8 +259,8 @@ def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
     """Print a kubeconfig that contains only this cluster.
 
     Examples:
-        invoke kubeconfig >lab.yaml
-        invoke kubeconfig shop --merge
+        kubedrill kubeconfig >lab.yaml
+        kubedrill kubeconfig shop --merge
     """
     from kubedrill.cli.commands import clusters
 
@@ -285,7 +285,7 @@ def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
     It takes journals, pod logs, manifests and kubeadm's output, even of a dead node.
 
     Examples:
-        invoke logs --out logs
+        kubedrill logs --out logs
     """
     from kubedrill.cli.commands import clusters
 
@@ -317,8 +317,8 @@ def down(
     Nodes, disks, checkpoints, network and kubeconfig entry are removed.
 
     Examples:
-        invoke down
-        invoke down --name shop --ignore-not-found
+        kubedrill down
+        kubedrill down --name shop --ignore-not-found
     """
     from kubedrill.cli.commands import down as command
 
@@ -326,8 +326,8 @@ def down(
         raise InvalidSpec(
             "give either --name or --all; nothing was removed",
             todo=[
-                "remove one cluster: invoke down --name NAME",
-                "or all of them: invoke down --all",
+                "remove one cluster: kubedrill down --name NAME",
+                "or all of them: kubedrill down --all",
             ],
         )
     command.down(console(), None if all else name, ignore_not_found=ignore_not_found)

@@ -12,7 +12,7 @@ from kubedrill.cli.task import NAME_HELP, UNNAMED, MayNameLesson, console, task
     group=HelpGroup.DAILY,
     rank=7,
     # Labs default to the user's only cluster (ONLY_ONE), but lessons must not: their commands end
-    # with `invoke down`, which would delete that cluster.
+    # with `kubedrill down`, which would delete that cluster.
     cluster=ByFlag(
         DefaultCluster.OPTIONAL,
         break_=DefaultCluster.ONLY_ONE,
@@ -92,12 +92,12 @@ def course(
     """Take lessons, repair broken clusters in labs, and sit an exam.
 
     Examples:
-        invoke course  # where to begin, and your progress
-        invoke course --list
-        invoke course --break no-room
-        invoke course --check
-        invoke course --exam --seed class-a
-        invoke course --exam --form repairs
+        kubedrill course  # where to begin, and your progress
+        kubedrill course --list
+        kubedrill course --break no-room
+        kubedrill course --check
+        kubedrill course --exam --seed class-a
+        kubedrill course --exam --form repairs
     """
     from kubedrill.cli.commands import course as course_commands
     from kubedrill.cli.commands import exam as exam_commands
@@ -110,7 +110,7 @@ def course(
     )
     if wait and (exam or not check):
         raise InvalidSpec(
-            "--wait is for the checks of a lab", todo=["invoke course --check --wait"]
+            "--wait is for the checks of a lab", todo=["kubedrill course --check --wait"]
         )
     if exam and check:
         return exam_commands.hand_in(console(), name, language, as_json=json)

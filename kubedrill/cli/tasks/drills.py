@@ -267,12 +267,12 @@ def scenario(
     """Run drills: break a cluster, and measure the downtime.
 
     Examples:
-        invoke scenario --list
-        invoke scenario ha-failover
-        invoke scenario ha-failover --like production
-        invoke scenario endpoint-failover --endpoint ./my-load-balancer
-        invoke scenario maintenance --runbook ops/patch-nodes.yml
-        invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
+        kubedrill scenario --list
+        kubedrill scenario ha-failover
+        kubedrill scenario ha-failover --like production
+        kubedrill scenario endpoint-failover --endpoint ./my-load-balancer
+        kubedrill scenario maintenance --runbook ops/patch-nodes.yml
+        kubedrill scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
     flags = locals().copy()  # by name, as a file of `matrix --config` gives them
     from kubedrill.cli.commands import drills
@@ -324,8 +324,8 @@ def measure(
     """Measure any cluster while you upgrade, drain or reboot it.
 
     Examples:
-        invoke measure --for 5m
-        invoke measure --context prod --url https://shop.example/health
+        kubedrill measure --for 5m
+        kubedrill measure --context prod --url https://shop.example/health
     """
     from kubedrill.cli.commands import remote
     from kubedrill.cli.drill_runs import document
@@ -506,10 +506,10 @@ def rehearse(
     zone failures, and failing dependencies.
 
     Examples:
-        invoke rehearse --filename k8s/ --image shop:dev
-        invoke rehearse --chart ./chart --values production.yaml --with-fixes --out rehearsal
-        invoke rehearse --filename k8s/ --needs operator.yaml
-        invoke rehearse --chart ./chart --from origin/main --event release --event rollback
+        kubedrill rehearse --filename k8s/ --image shop:dev
+        kubedrill rehearse --chart ./chart --values production.yaml --with-fixes --out rehearsal
+        kubedrill rehearse --filename k8s/ --needs operator.yaml
+        kubedrill rehearse --chart ./chart --from origin/main --event release --event rollback
     """
     from kubedrill.cli.commands import rehearse as command
     from kubedrill.cli.drill_runs import document
@@ -579,8 +579,8 @@ def report(
     It prints the path, and opens a browser if there is one.
 
     Examples:
-        invoke report
-        invoke report --drill ha-failover
+        kubedrill report
+        kubedrill report --drill ha-failover
     """
     from kubedrill.cli.commands import drills
 
@@ -613,7 +613,7 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
     """Undo the faults that interrupted drills left.
 
     Examples:
-        invoke heal
+        kubedrill heal
     """
     if drop is not None:
         from kubedrill.cli.commands import dropping
@@ -680,9 +680,9 @@ def matrix(
     Without --run, check the file, and list its jobs.
 
     Examples:
-        invoke matrix --config drills.yaml
-        invoke matrix --config drills.yaml --run
-        invoke matrix --run --shard 1/4
+        kubedrill matrix --config drills.yaml
+        kubedrill matrix --config drills.yaml --run
+        kubedrill matrix --run --shard 1/4
     """
     from kubedrill.cli.commands import matrix as command
     from kubedrill.cli.drill_runs import document

@@ -21,7 +21,7 @@ def setup(_: Context, provider: str = "docker") -> None:
     It installs only as root on Debian or Ubuntu. Otherwise it prints the commands.
 
     Examples:
-        invoke setup
+        kubedrill setup
     """
     from kubedrill.cli.commands import host
 
@@ -89,8 +89,8 @@ def doctor(
     The exit status is 0 if nothing is missing.
 
     Examples:
-        invoke doctor --control-planes 3
-        invoke doctor --context prod
+        kubedrill doctor --control-planes 3
+        kubedrill doctor --context prod
     """
     from kubedrill.config.node_kinds import KINDS
 
@@ -176,8 +176,8 @@ def build(
     It skips what is built already.
 
     Examples:
-        invoke build --list
-        invoke build --extras --save class.tar
+        kubedrill build --list
+        kubedrill build --extras --save class.tar
     """
     from kubedrill.cli.commands import host, saved_builds
 
@@ -213,7 +213,9 @@ def build(
     # Invoke's `--dry` sets this command's own flag --dry-run, with which the command only reads.
     effect=ByFlag("remove unused builds", dry_run=READS_ONLY),
     help={
-        "all": "also remove what this version uses: the next `invoke up` builds everything again",
+        "all": (
+            "also remove what this version uses: the next `kubedrill up` builds everything again"
+        ),
         "dry_run": "only list what would be removed",
     },
 )
@@ -223,7 +225,7 @@ def prune(_: Context, dry_run: bool = False, all: bool = False) -> int:
     It keeps what this version of kubedrill or any cluster uses.
 
     Examples:
-        invoke prune --dry-run
+        kubedrill prune --dry-run
     """
     from kubedrill.cli.commands import host
 
@@ -267,8 +269,8 @@ def test(
     It first installs and builds what they need.
 
     Examples:
-        invoke test
-        invoke test --unit
+        kubedrill test
+        kubedrill test --unit
     """
     from kubedrill.cli.commands import testing
 
@@ -329,8 +331,8 @@ def bench(
     """Measure kubedrill's speed, memory and disk.
 
     Examples:
-        invoke bench --only small
-        invoke bench --peer kind
+        kubedrill bench --only small
+        kubedrill bench --peer kind
     """
     from kubedrill.cli.commands import bench as command
 

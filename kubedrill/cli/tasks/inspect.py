@@ -38,7 +38,7 @@ def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
     The page has nodes, pods, etcd, leases, events and the running drill. Ctrl-C ends it.
 
     Examples:
-        invoke dashboard --port 8080
+        kubedrill dashboard --port 8080
     """
     from kubedrill.cli.commands import inspect
 
@@ -73,8 +73,8 @@ def components(
     The exit status is 1 unless all are healthy.
 
     Examples:
-        invoke components
-        invoke components worker-1 --component kubelet --explain
+        kubedrill components
+        kubedrill components worker-1 --component kubelet --explain
     """
     from kubedrill.cli.commands import inspect
 
@@ -197,11 +197,11 @@ def checkup(
     It says how to fix each finding.
 
     Examples:
-        invoke checkup --filename k8s/ --patch fixes
-        invoke checkup --chart ./chart --values production.yaml --format sarif
-        invoke checkup --chart ./chart --from origin/main --only-new
-        invoke checkup --namespace shop --patch fixes.yaml
-        invoke checkup --context prod
+        kubedrill checkup --filename k8s/ --patch fixes
+        kubedrill checkup --chart ./chart --values production.yaml --format sarif
+        kubedrill checkup --chart ./chart --from origin/main --only-new
+        kubedrill checkup --namespace shop --patch fixes.yaml
+        kubedrill checkup --context prod
     """
     from kubedrill.checkup.gate import CheckupGate
     from kubedrill.errors import InvalidSpec

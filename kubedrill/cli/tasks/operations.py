@@ -40,8 +40,8 @@ def load(
     """Load an image into every node.
 
     Examples:
-        invoke load shop:1
-        invoke load shop.tar --as shop:2
+        kubedrill load shop:1
+        kubedrill load shop.tar --as shop:2
     """
     from kubedrill.cli.commands import operations
 
@@ -66,8 +66,8 @@ def registry(_: Context, name: str = UNNAMED, of: str = "", upstream: str = "") 
     Nodes try it before any other.
 
     Examples:
-        invoke registry
-        invoke registry --of docker.io
+        kubedrill registry
+        kubedrill registry --of docker.io
     """
     from kubedrill.cli.commands import operations
 
@@ -86,7 +86,7 @@ def stop(_: Context, name: str = UNNAMED) -> None:
     """Stop a cluster, and keep its disks and addresses.
 
     Examples:
-        invoke stop shop
+        kubedrill stop shop
     """
     from kubedrill.cli.commands import operations
 
@@ -104,10 +104,10 @@ def stop(_: Context, name: str = UNNAMED) -> None:
 def start(_: Context, name: str = UNNAMED) -> None:
     """Start a stopped cluster.
 
-    To create one, use `invoke up`.
+    To create one, use `kubedrill up`.
 
     Examples:
-        invoke start shop
+        kubedrill start shop
     """
     from kubedrill.cli.commands import operations
 
@@ -126,7 +126,7 @@ def pause(_: Context, name: str = UNNAMED) -> None:
     """Pause a cluster: it keeps its memory and uses no CPU.
 
     Examples:
-        invoke pause shop
+        kubedrill pause shop
     """
     from kubedrill.cli.commands import operations
 
@@ -145,7 +145,7 @@ def resume(_: Context, name: str = UNNAMED) -> None:
     """Resume a paused cluster.
 
     Examples:
-        invoke resume shop
+        kubedrill resume shop
     """
     from kubedrill.cli.commands import operations
 
@@ -184,8 +184,8 @@ def checkpoint(
     A running cluster stops for that, and starts again.
 
     Examples:
-        invoke checkpoint before-upgrade
-        invoke checkpoint --remove before-upgrade
+        kubedrill checkpoint before-upgrade
+        kubedrill checkpoint --remove before-upgrade
     """
     from kubedrill.cli.commands import operations
 
@@ -201,7 +201,7 @@ def checkpoint(
     effect="restore {cluster} to the checkpoint '{checkpoint}', and lose all later changes",
     klass=MustName,
     help={
-        "checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it",
+        "checkpoint": "name of a checkpoint, as `kubedrill checkpoint --list` shows it",
         "name": STRICT_NAME_HELP,
     },
 )
@@ -209,7 +209,7 @@ def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
     """Restore a checkpoint, and lose all later changes.
 
     Examples:
-        invoke restore before-upgrade
+        kubedrill restore before-upgrade
     """
     from kubedrill.cli.commands import operations
 
@@ -232,8 +232,8 @@ def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> No
     """Add a node, and wait until it is Ready.
 
     Examples:
-        invoke add-node
-        invoke add-node --control-plane
+        kubedrill add-node
+        kubedrill add-node --control-plane
     """
     from kubedrill.cli.commands import operations
 
@@ -260,7 +260,7 @@ def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = 
     It also leaves etcd and the load balancer.
 
     Examples:
-        invoke remove-node worker-2
+        kubedrill remove-node worker-2
     """
     from kubedrill.cli.commands import operations
 
@@ -289,7 +289,7 @@ def upgrade(
     It goes node by node. If it is interrupted, run it again.
 
     Examples:
-        invoke upgrade 1.35
+        kubedrill upgrade 1.35
     """
     from kubedrill.cli.commands import operations
 
@@ -310,7 +310,7 @@ def addons(_: Context, name: str = UNNAMED, remove: bool = False) -> None:
     """Put CoreDNS, kube-proxy and metrics-server under an add-on manager.
 
     Examples:
-        invoke addons
+        kubedrill addons
     """
     from kubedrill.cli.commands import inspect
 

@@ -234,6 +234,6 @@ def _find_copy(copies: list[dict[str, Any]], kind: str, name: str) -> dict[str, 
         f"there is no {kind} {name}, which kubeadm creates",
         todo=[
             f"on the first control plane: kubeadm init phase addon all --config {INIT_CONFIG}",
-            "or run: invoke heal",
+            "or run: kubedrill heal",
         ],
     )

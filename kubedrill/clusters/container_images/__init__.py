@@ -1,1 +1,1 @@
-"""Get the images of pods into a cluster: `invoke load` and `invoke registry`."""
+"""Get the images of pods into a cluster: `kubedrill load` and `kubedrill registry`."""

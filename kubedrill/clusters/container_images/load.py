@@ -1,4 +1,4 @@
-"""Load an image into the containerd of every node: `invoke load`.
+"""Load an image into the containerd of every node: `kubedrill load`.
 
 If the nodes share a volume for layers, they link to the layers there, which is faster. Otherwise
 each node imports the archive with `ctr`.
@@ -133,7 +133,7 @@ def _export_from_docker(docker: Docker, image: str, new_name: str) -> Iterator[A
     names = [*_to_full_names(docker.image_names(image)), *pinned_names]
     if not new_name and not names:
         raise InvalidSpec(
-            f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"]
+            f"the image {image} has no name", todo=[f"name it: kubedrill load {image} --as NAME"]
         )
     if not new_name:
         # Use the name that the user typed. If the user typed an ID, use the image's first name.
@@ -197,7 +197,7 @@ def require_one_name(archive: Archive) -> None:
         raise InvalidSpec(
             "a registry takes one name at a time",
             evidence=[f"names: {', '.join(archive.names)}"],
-            todo=["choose one: invoke load IMAGE --registry --as NAME"],
+            todo=["choose one: kubedrill load IMAGE --registry --as NAME"],
         )
 
 

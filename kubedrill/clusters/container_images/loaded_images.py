@@ -1,4 +1,4 @@
-"""Copy the images of `invoke load` to new nodes, and remove images that a later load replaced.
+"""Copy the images of `kubedrill load` to new nodes, and remove images that a later load replaced.
 
 There is no separate list of loaded images. Instead, each loaded name has a label in the nodes'
 containerd. So checkpoints include this information, and `crictl rmi` on all nodes erases it. Images
@@ -112,7 +112,9 @@ def copy_to_new_nodes(
         except (KubedrillError, OSError) as error:
             reason = error.what if isinstance(error, KubedrillError) else error.strerror
             console.say(f"{title} could not be copied to {target_names}: {reason}")
-            console.say(f"to load it again: invoke load {shlex.quote(title)} --name {cluster_name}")
+            console.say(
+                f"to load it again: kubedrill load {shlex.quote(title)} --name {cluster_name}"
+            )
 
 
 def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> None:

@@ -1,4 +1,4 @@
-"""Run image registries inside the cluster: `invoke registry`.
+"""Run image registries inside the cluster: `kubedrill registry`.
 
 The lab registry receives the images that the user pushes. A mirror is a pull-through cache of one
 public registry, its `source`, such as 'docker.io'. Each registry is a systemd unit that listens

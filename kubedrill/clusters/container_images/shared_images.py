@@ -1,4 +1,4 @@
-"""Speed up `invoke load`: unpack an image once, in a volume that all nodes of a cluster mount.
+"""Speed up `kubedrill load`: unpack an image once, in a volume that all nodes of a cluster mount.
 
 Normally containerd would copy, hash and unpack each layer on each node. Instead, one node extracts
 the layers with tar, and each node gets snapshots that are symbolic links to these directories. This

@@ -29,7 +29,7 @@ AGNHOST = "agnhost"
 
 
 def match_name(image: str, kubernetes: str, docker: Docker) -> str | None:
-    """Return the spare image that the argument of `invoke load` refers to, or None.
+    """Return the spare image that the argument of `kubedrill load` refers to, or None.
 
     The user may type the short name, such as 'agnhost', or the exact full name. If a file or an
     image in Docker has that name, it takes precedence, and the result is None.
@@ -79,7 +79,7 @@ def full_name(spare: str, kubernetes: str) -> str:
 def load_into_nodes(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
     """Load a spare image into the nodes that lack it, unless they can pull it themselves."""
     # Nodes that reach public registries pull the image. But if the user has supplied the binary
-    # with `invoke build --load`, the nodes may be offline, so load the image anyway.
+    # with `kubedrill build --load`, the nodes may be offline, so load the image anyway.
     if cluster.pulls and not loaded.find_binaries(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)

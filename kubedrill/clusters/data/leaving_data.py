@@ -1,4 +1,4 @@
-"""Keep `invoke remove-node` from deleting the user's data without permission."""
+"""Keep `kubedrill remove-node` from deleting the user's data without permission."""
 
 from __future__ import annotations
 
@@ -77,11 +77,11 @@ class LeavingData:
         """
         candidates = [*used_volumes, *survey.host_paths(self.node_name)]
         data_on_disk = [data for data in candidates if data.in_use and not self._is_on_host(data)]
-        up_command = f"invoke up --name {self.cluster.spec.name}"
+        up_command = f"kubedrill up --name {self.cluster.spec.name}"
         advice = f"to replace the node, with its PersistentVolumes: {up_command}"
         self._require_allowed(data_on_disk, [advice])
         self.console.say(
-            f"the disk that {self.node_name} has left, {disk}, is kept until `invoke down`"
+            f"the disk that {self.node_name} has left, {disk}, is kept until `kubedrill down`"
         )
 
     def _is_on_host(self, data: Data) -> bool:
@@ -96,7 +96,7 @@ class LeavingData:
     def _removal_command(self) -> str:
         cluster_name = self.cluster.spec.name
         key = self.node_name.removeprefix(f"{cluster_name}-")
-        return f"invoke remove-node {key} --name {cluster_name}"
+        return f"kubedrill remove-node {key} --name {cluster_name}"
 
     def _require_allowed(self, data: Sequence[Data], todo: Sequence[str]) -> None:
         action = f"removing {self.node_name}"

@@ -150,7 +150,7 @@ def _find_loss(
         return None
     advice = (
         f"replace the node, which restores the volume if {engine.name()} still has the disk: "
-        f"invoke up --name {cluster_name}"
+        f"kubedrill up --name {cluster_name}"
     )
     return LostClaim(
         volume.claim, volume.name, first_node, f"the node {first_node} is missing", (advice,)

@@ -105,7 +105,7 @@ class Survey:
             "cannot tell which volumes are on the nodes, because the API does not respond; "
             "nothing was deleted",
             evidence=evidence,
-            todo=[ClusterHint("see why: invoke status")],
+            todo=[ClusterHint("see why: kubedrill status")],
         )
 
     def volumes(self) -> list[Volume]:
@@ -325,8 +325,8 @@ def suggest_backup(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
     advice = []
     if node.state() != "running":
-        advice.append(f"start the node: invoke start --name {cluster}")
-    command = f"invoke exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
+        advice.append(f"start the node: kubedrill start --name {cluster}")
+    command = f"kubedrill exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
     advice.append(f"to save a directory: {command}")
     return advice
 

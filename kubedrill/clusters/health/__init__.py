@@ -1,1 +1,1 @@
-"""Report a cluster's health, and why it does not work: `invoke status` and `invoke logs`."""
+"""Report a cluster's health, and why it does not work: `kubedrill status` and `kubedrill logs`."""

@@ -148,7 +148,7 @@ def _require_valid_cas(name: str, expired_by_node: Mapping[str, Mapping[str, str
             raise KubedrillError(
                 f"a CA of {name} has expired, and with it all its certificates",
                 evidence=describe_expired(expired_by_node),
-                todo=[ClusterHint(f"create the cluster again: invoke down --name {name}")],
+                todo=[ClusterHint(f"create the cluster again: kubedrill down --name {name}")],
             )
 
 

@@ -1,4 +1,4 @@
-"""Collect the logs of all nodes, running or not: `invoke logs`."""
+"""Collect the logs of all nodes, running or not: `kubedrill logs`."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
         raise KubedrillError(
             f"cannot write logs to {folder}",
             evidence=[str(error)],
-            todo=["choose another directory: invoke logs --out DIRECTORY"],
+            todo=["choose another directory: kubedrill logs --out DIRECTORY"],
         ) from error
     problems = parallel.each(lambda node: _collect(node, folder / node.name), nodes, limit=4)
     return list(itertools.chain.from_iterable(problems))

@@ -29,7 +29,8 @@ def require_current(cluster_name: str, nodes: Sequence[Node]) -> None:
             f"the nodes of {cluster_name} are too old for drills; create the cluster again",
             evidence=[f"a kubedrill before 0.9.0 built {', '.join(sorted(old_nodes))}"],
             todo=[
-                "create another cluster, and name it with --name: invoke up --name OTHER",
-                f"once you have saved its data, remove this one: invoke down --name {cluster_name}",
+                "create another cluster, and name it with --name: kubedrill up --name OTHER",
+                "once you have saved its data, remove this one: "
+                f"kubedrill down --name {cluster_name}",
             ],
         )

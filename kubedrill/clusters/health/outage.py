@@ -78,7 +78,7 @@ def require_no_reset(cluster: Cluster) -> None:
     if reset_names:
         raise Hopeless(
             f"`kubeadm reset` ran on {', '.join(reset_names)}",
-            todo=[ClusterHint(f"repair the cluster: invoke up --name {cluster.spec.name}")],
+            todo=[ClusterHint(f"repair the cluster: kubedrill up --name {cluster.spec.name}")],
         )
 
 
@@ -106,7 +106,7 @@ def find_expired_certificates(cluster: Cluster) -> Hopeless | None:
     return Hopeless(
         f"certificates of {cluster.spec.name} have expired, the first one on {first_expiry}",
         evidence=certificates.describe_expired(expired_by_node),
-        todo=[ClusterHint(f"renew them: invoke start --name {cluster.spec.name}")],
+        todo=[ClusterHint(f"renew them: kubedrill start --name {cluster.spec.name}")],
     )
 
 
@@ -170,20 +170,22 @@ def _suggest_remedies(name: str, states: Mapping[str, str], member_count: int) -
     """Return advice for a lost quorum. `states` maps each etcd node to its member's state."""
     if len(states) < member_count:
         return [
-            ClusterHint(f"replace the missing nodes, or see what is left: invoke up --name {name}")
+            ClusterHint(
+                f"replace the missing nodes, or see what is left: kubedrill up --name {name}"
+            )
         ]
     if {"stopped", "paused"} & set(states.values()):
-        return [ClusterHint(f"start the others: invoke start --name {name}")]
+        return [ClusterHint(f"start the others: kubedrill start --name {name}")]
     node = next(
         node for node, state in states.items() if state not in (_MEMBER_RUNS, _MEMBER_STARTS)
     )
     return [
         suggest_etcd_log(name, node),
-        ClusterHint(f"or restore a checkpoint: invoke restore NAME --name {name}"),
+        ClusterHint(f"or restore a checkpoint: kubedrill restore NAME --name {name}"),
     ]
 
 
 def suggest_etcd_log(cluster: str, node: str) -> str:
     """Return the advice for a member of etcd that does not run."""
     log = "/var/log/pods/kube-system_etcd-*/etcd/*.log"
-    return ClusterHint(f"see why: invoke exec --name {cluster} {node} 'tail {log}'")
+    return ClusterHint(f"see why: kubedrill exec --name {cluster} {node} 'tail {log}'")

@@ -1,4 +1,4 @@
-"""Report the state of a cluster: `invoke status`."""
+"""Report the state of a cluster: `kubedrill status`."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ class ClusterStatus:
             return f"hollow nodes: {self.hollow}, state unknown"
         line = f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready"
         if self.hollow_ready < self.hollow:
-            line += "; to restart kwok, run the same `invoke up` again"
+            line += "; to restart kwok, run the same `kubedrill up` again"
         return line
 
     @property
@@ -362,7 +362,7 @@ def _explain_stopped_endpoint(cluster: Cluster, states: Mapping[str, str]) -> st
     are_all_alike = set(states.values()) == {state}
     description = state if are_all_alike else f"{endpoint_node} is {state}"
     command = "resume" if state == "paused" else "start"
-    return f"{description} (run: invoke {command} --name {cluster.spec.name})"
+    return f"{description} (run: kubedrill {command} --name {cluster.spec.name})"
 
 
 def _describe_node_object(role: str, node: NodeSnapshot | None) -> str:

@@ -108,9 +108,9 @@ def record_without(stored: ClusterRecord) -> ClusterRecord:
         raise InvalidSpec(
             f"{name} was created with several control planes, and must keep two of them",
             todo=[
-                f"if the second control plane is stopped, start it: invoke start --name {name}",
-                f"if it is missing, restore a checkpoint: invoke restore NAME --name {name}",
-                f"or remove the cluster: invoke down --name {name}",
+                f"if the second control plane is stopped, start it: kubedrill start --name {name}",
+                f"if it is missing, restore a checkpoint: kubedrill restore NAME --name {name}",
+                f"or remove the cluster: kubedrill down --name {name}",
             ],
         )
     return replace(stored, api=stored.first_api, first_api=None, balancer_port=0)
@@ -129,7 +129,7 @@ def require_no_registry(node: Node, name: str) -> None:
             todo=[
                 "keep two control planes",
                 (
-                    f"or delete these images: invoke remove-node control-plane-2 --name {name} "
+                    f"or delete these images: kubedrill remove-node control-plane-2 --name {name} "
                     "--delete-data"
                 ),
             ],

@@ -1,4 +1,4 @@
-"""Take one node out of a cluster: the steps of `invoke remove-node`.
+"""Take one node out of a cluster: the steps of `kubedrill remove-node`.
 
 With the second of two control planes, the load balancer is removed too, and the API endpoint moves
 back to the remaining control plane. Each step can be repeated after a failure.
@@ -263,8 +263,8 @@ def _require_other_control_planes(cluster: Cluster, new_spec: ClusterSpec) -> No
             f"other control planes of {new_spec.name} are missing; nothing was changed",
             evidence=[f"missing: {', '.join(missing_names)}"],
             todo=[
-                f"create them again first: invoke up --name {new_spec.name}",
-                f"or restore a checkpoint: invoke restore NAME --name {new_spec.name}",
+                f"create them again first: kubedrill up --name {new_spec.name}",
+                f"or restore a checkpoint: kubedrill restore NAME --name {new_spec.name}",
             ],
         )
 

@@ -1,4 +1,4 @@
-"""Add and remove nodes: `invoke add-node`, `invoke remove-node`.
+"""Add and remove nodes: `kubedrill add-node`, `kubedrill remove-node`.
 
 To add a node, raise the count in the spec, store the spec, and let `up` create what is missing.
 Nodes are numbered without gaps, so only the last node of a role can be removed.
@@ -232,7 +232,7 @@ def _advise_repair(cluster: Cluster, key: str) -> str:
         return ""
     # `start` refuses a cluster that lacks any node.
     command = "up" if len(cluster.nodes) < spec.count_nodes() else "start"
-    return f"{key} is {state}; bring it back: invoke {command} --name {spec.name}"
+    return f"{key} is {state}; bring it back: kubedrill {command} --name {spec.name}"
 
 
 def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
@@ -254,28 +254,29 @@ def _require_removable(spec: ClusterSpec, key: str, role: str, number: str, coun
     """
     if role == "control-plane" and count == 1:
         raise InvalidSpec(
-            f"{key} is the only control plane", todo=[f"remove all: invoke down --name {spec.name}"]
+            f"{key} is the only control plane",
+            todo=[f"remove all: kubedrill down --name {spec.name}"],
         )
     if role == "etcd":
         raise InvalidSpec(
             f"{key} belongs to the external etcd, which keeps its size",
-            todo=[f"remove all: invoke down --name {spec.name}"],
+            todo=[f"remove all: kubedrill down --name {spec.name}"],
         )
     is_load_balancer = count == 0
     if is_load_balancer:
         raise InvalidSpec(
             f"{key} cannot be removed alone: it goes with the second control plane",
-            todo=[f"see the nodes: invoke status --name {spec.name}"],
+            todo=[f"see the nodes: kubedrill status --name {spec.name}"],
         )
     if role == "worker" and count == 1:
         raise InvalidSpec(
             f"{key} is the last worker: CoreDNS cannot run on control planes",
-            todo=[f"add another first: invoke add-node --name {spec.name}"],
+            todo=[f"add another first: kubedrill add-node --name {spec.name}"],
         )
     if number != str(count):
         raise InvalidSpec(
             f"{key} is not the last of its role: nodes are numbered consecutively",
-            todo=[f"invoke remove-node {role}-{count} --name {spec.name}"],
+            todo=[f"kubedrill remove-node {role}-{count} --name {spec.name}"],
         )
 
 
@@ -286,7 +287,7 @@ def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
         plural = "workers" if role == "worker" else "control planes"
         raise InvalidSpec(
             f"{spec.name} has {count} {plural}, the maximum",
-            todo=[f"remove some first: invoke remove-node NODE --name {spec.name}"],
+            todo=[f"remove some first: kubedrill remove-node NODE --name {spec.name}"],
         )
     try:
         return _validate(spec.model_copy(update={_COUNT_FIELDS[role]: count + 1}))
@@ -294,7 +295,7 @@ def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
         raise InvalidSpec(
             f"the settings of {spec.name} leave no room for another {role}; nothing was changed",
             evidence=error.evidence,
-            todo=["create a cluster with other settings: invoke up --config FILE --name OTHER"],
+            todo=["create a cluster with other settings: kubedrill up --config FILE --name OTHER"],
         ) from error
 
 

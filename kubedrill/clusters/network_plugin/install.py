@@ -1,4 +1,4 @@
-"""Install the user's network plugin, such as Cilium or Calico, during `invoke up`."""
+"""Install the user's network plugin, such as Cilium or Calico, during `kubedrill up`."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""The phases of `invoke up` around the bring-up itself. `clusters/up.py` has their order."""
+"""The phases of `kubedrill up` around the bring-up itself. `clusters/up.py` has their order."""

@@ -42,7 +42,7 @@ def require_no_data(
         node_data.require_allowed(
             node_data.list_data_on_disk(spec, node, survey),
             f"creating {node.name} again, whose join is unfinished,",
-            f"invoke up --name {spec.name}",
+            f"kubedrill up --name {spec.name}",
             console,
             allowed=may_delete,
             todo=node_data.suggest_backup(spec.name, node),

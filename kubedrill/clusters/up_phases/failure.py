@@ -35,7 +35,7 @@ def clean_up(
             console.say(f"could not save the logs: {problem}")
     try:
         if keep or losses.was_ready(provider.nodes(name)):
-            console.say(f"the nodes were kept; remove them with: invoke down --name {name}")
+            console.say(f"the nodes were kept; remove them with: kubedrill down --name {name}")
             return
         provider.remove_cluster(name)
         publishing.remove(name, console.say)

@@ -44,5 +44,5 @@ def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
         raise InvalidSpec(
             "a worker's version does not suit the control plane; nothing was created",
             evidence=problems,
-            todo=["see the versions that are available: invoke build --list"],
+            todo=["see the versions that are available: kubedrill build --list"],
         )

@@ -28,7 +28,7 @@ def require_new(provider: Provider, spec: ClusterSpec) -> None:
         attach(provider, spec.name).require_finished()
         raise KubedrillError(
             f"a cluster '{spec.name}' already exists; nothing was changed",
-            todo=["give another --name", f"or remove it first: invoke down --name {spec.name}"],
+            todo=["give another --name", f"or remove it first: kubedrill down --name {spec.name}"],
         )
 
 
@@ -43,7 +43,7 @@ def fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> Clu
         surroundings.require_privileged_containers(platform.docker, platform.missing)
         console.say(
             "nodes must be built first. If you have a saved build, press Ctrl-C: "
-            "invoke build --load FILE"
+            "kubedrill build --load FILE"
         )
     surroundings.require_memory_and_disk(platform.docker, spec, built=is_built)
     docker_host = surroundings.read_docker_host(platform.docker, spec)

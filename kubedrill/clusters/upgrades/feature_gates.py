@@ -219,13 +219,13 @@ def suggest_removal(settings: Sequence[Setting], cluster: str) -> list[str]:
     if config_maps:
         get = f"kubectl -n kube-system get configmap {' '.join(config_maps)} -o yaml"
         script = f"{get} | {remove_gates} | kubectl replace -f -"
-        command = f'invoke exec control-plane-1 "{script}" --name {cluster}'
+        command = f'kubedrill exec control-plane-1 "{script}" --name {cluster}'
         todo.append(f"remove them from the cluster's configuration: {command}")
     node_files = {(setting.node.name, setting.place) for setting in settings if setting.node}
     for node, place in sorted(node_files):
         todo.append(
             f"remove them from {place} of {node}: "
-            f'invoke exec {node} "{remove_gates} -i {place}" --name {cluster}'
+            f'kubedrill exec {node} "{remove_gates} -i {place}" --name {cluster}'
         )
     return todo
 

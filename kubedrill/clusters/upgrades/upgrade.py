@@ -1,4 +1,4 @@
-"""Upgrade a running cluster to the next Kubernetes minor version: `invoke upgrade`.
+"""Upgrade a running cluster to the next Kubernetes minor version: `kubedrill upgrade`.
 
 The order is that of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/:
 control planes first, then workers. On each node, kubeadm upgrades the files that it wrote; then the
@@ -81,7 +81,7 @@ def target_version(there: str, to: str) -> str:
         wanted = versions.parse_wanted(to)
     except ValueError as error:
         raise InvalidSpec(
-            f"{error}; nothing was changed", todo=["write: invoke upgrade --to 1.37"]
+            f"{error}; nothing was changed", todo=["write: kubedrill upgrade --to 1.37"]
         ) from None
     current_version = there
     current_minor = versions.minor_of(current_version)
@@ -95,13 +95,13 @@ def target_version(there: str, to: str) -> str:
             evidence=[
                 "kubeadm upgrades to the same or the next minor version; nothing was changed"
             ],
-            todo=["restore a checkpoint from before the upgrade: invoke restore NAME"],
+            todo=["restore a checkpoint from before the upgrade: kubedrill restore NAME"],
         )
     if not versions.covers(current_minor, wanted) and not versions.covers(next_minor, wanted):
         raise InvalidSpec(
             f"from Kubernetes {current_version} to {to} is more than one minor version",
             evidence=["kubeadm upgrades one minor version at a time; nothing was changed"],
-            todo=[f"first: invoke upgrade --to {next_minor}"],
+            todo=[f"first: kubedrill upgrade --to {next_minor}"],
         )
     return wanted
 
@@ -145,7 +145,7 @@ def upgrade(
         return cluster
     for warning in versions.warn_if_untested(wanted_version):
         console.say(warning)
-    command = f"invoke upgrade --to {wanted_version} --name {name}"
+    command = f"kubedrill upgrade --to {wanted_version} --name {name}"
     retry_command = f"{command} {node_data.DELETE_DATA_FLAG}" if delete_data else command
     steps = _UpgradeSteps(cluster, console, stay, retry_command)
 
@@ -354,12 +354,14 @@ class _UpgradeSteps:
         has_missing_nodes = len(self._nodes) != len(spec.node_keys())
         if not unready_names and not has_missing_nodes:
             return
-        todo = [status.plugin_missing(spec, snapshots) or f"see: invoke status --name {spec.name}"]
+        todo = [
+            status.plugin_missing(spec, snapshots) or f"see: kubedrill status --name {spec.name}"
+        ]
         if has_missing_nodes and self._cluster.has_unfinished_upgrade:
             # A half-upgraded cluster takes no new nodes.
-            todo.append(f"restore a checkpoint: invoke restore NAME --name {spec.name}")
+            todo.append(f"restore a checkpoint: kubedrill restore NAME --name {spec.name}")
         elif has_missing_nodes:
-            todo.append(f"create them: invoke up --name {spec.name}")
+            todo.append(f"create them: kubedrill up --name {spec.name}")
         raise KubedrillError(
             f"{spec.name} is not ready for an upgrade; nothing was changed",
             evidence=[f"not Ready: {', '.join(unready_names) or 'missing nodes'}"],

@@ -70,7 +70,7 @@ class EtcdNodes:
             raise KubedrillError(
                 f"etcd of {self.cluster} is not ready for an upgrade; nothing was changed",
                 evidence=[error.what, *error.evidence],
-                todo=[f"see: invoke components --name {self.cluster}"],
+                todo=[f"see: kubedrill components --name {self.cluster}"],
             ) from error
 
     def upgrade(self, version: str, install: Callable[[Node], None]) -> None:
@@ -97,8 +97,8 @@ class EtcdNodes:
             node.write([File(marker, "")])
 
     def _add_advice(self, error: TimedOut, version: str) -> TimedOut:
-        command = f"invoke upgrade --to {versions.minor_of(version)} --name {self.cluster}"
-        todo = [f"see: invoke components --name {self.cluster}", f"then continue: {command}"]
+        command = f"kubedrill upgrade --to {versions.minor_of(version)} --name {self.cluster}"
+        todo = [f"see: kubedrill components --name {self.cluster}", f"then continue: {command}"]
         return TimedOut(error.what, evidence=error.evidence, todo=todo)
 
     def _replace_kubelet(self, node: Node, install: Callable[[Node], None]) -> None:

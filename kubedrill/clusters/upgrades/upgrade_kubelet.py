@@ -1,4 +1,4 @@
-"""Replace a node's kubelet during `invoke upgrade`: drain, install, restart, uncordon.
+"""Replace a node's kubelet during `kubedrill upgrade`: drain, install, restart, uncordon.
 
 Each step can be repeated, so an interrupted upgrade can continue.
 """
@@ -106,7 +106,7 @@ class Kubelets:
         for node in self._read_until(self.api.nodes):
             if node.name == name:
                 return node
-        raise NotFound(f"the API knows no node {name}", todo=["see: invoke status"])
+        raise NotFound(f"the API knows no node {name}", todo=["see: kubedrill status"])
 
     def _limit(self, seconds: float) -> float:
         return speed.stretch_timeout(seconds, self.slow)

@@ -36,7 +36,7 @@ def require_compatible_etcd(cluster: Cluster, wanted: str) -> None:
                 "an upgrade keeps this cluster's etcd, "
                 "and that kubeadm sets flags which it does not know"
             ],
-            todo=[f"create a new cluster: invoke up --kubernetes {wanted} --name NAME"],
+            todo=[f"create a new cluster: kubedrill up --kubernetes {wanted} --name NAME"],
         )
 
 

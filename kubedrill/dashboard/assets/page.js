@@ -166,7 +166,7 @@ const drawDrill = () => {
   const { run, broken, left } = known.drill ?? { run: null, broken: [], left: [] };
   fill(byId("broken"), [...broken, ...left.map((fault) => ({ fault, left: true }))], (one) => one.fault, (one) =>
     one.left
-      ? make("li", { kind: "left", text: `A killed run left this fault: ${one.fault}. Undo it with: invoke heal` })
+      ? make("li", { kind: "left", text: `A killed run left this fault: ${one.fault}. Undo it with: kubedrill heal` })
       : make("li", {}, `Broken now: ${one.fault}, for `, make("span", { at: one.since })));
   for (const id of ["drill", "phases", "drill-state"]) byId(id).hidden = !run;
   if (!run) return;
@@ -215,7 +215,7 @@ const drawState = () => {
   }
   if (connection.lost) {
     [word, kind] = ["dashboard ended", "bad"];
-    notices.unshift(["bad", `The dashboard has not responded since ${clock(connection.lost)}. All data below is from that time. Restart the dashboard with: invoke dashboard`]);
+    notices.unshift(["bad", `The dashboard has not responded since ${clock(connection.lost)}. All data below is from that time. Restart the dashboard with: kubedrill dashboard`]);
   }
   document.body.classList.toggle("stale", Boolean(connection.lost));
   fill(byId("notices"), notices, ([, text]) => text, ([level, text]) => make("p", { kind: `notice ${level}`, text }));

@@ -146,8 +146,8 @@ class StopDocker(OnNodes):
     node can. The fault only provides the undo, which starts any node that Docker did not start
     again by itself.
 
-    The undo cannot work while Docker is down. In that case, run `invoke setup` and then `invoke
-    heal`.
+    The undo cannot work while Docker is down. In that case, run `kubedrill setup` and then
+    `kubedrill heal`.
     """
 
     name = "Docker off"

@@ -52,7 +52,9 @@ def _require_no_data_loss(provider: Provider, name: str, checkpoint: str) -> Non
             "nothing was changed",
             evidence=data_at_risk,
             todo=[
-                ClusterHint(f"save what you need, then: invoke restore {checkpoint} --name {name}")
+                ClusterHint(
+                    f"save what you need, then: kubedrill restore {checkpoint} --name {name}"
+                )
             ],
         )
 

@@ -19,7 +19,7 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket, engine, podman
 
-# Advice for the user, shown in errors and by `invoke doctor`.
+# Advice for the user, shown in errors and by `kubedrill doctor`.
 UNREACHABLE_PORTS_HINTS = (
     "run kubedrill on the host of the containers",
     "or give this container the network of that machine: start it with --network host",
@@ -31,7 +31,7 @@ UNSUITABLE_DAEMON_HINTS = (
 START_DOCKER_HOST_HINT = "start the Docker daemon that DOCKER_HOST names, or unset DOCKER_HOST"
 START_CONTEXT_DAEMON_HINTS = (
     "start the Docker daemon of the docker command's context",
-    "or use the local Docker: docker context use default; then run: invoke setup",
+    "or use the local Docker: docker context use default; then run: kubedrill setup",
 )
 START_ANY_DAEMON_HINT = (
     "start Docker Desktop, colima, OrbStack or another Docker daemon, or set DOCKER_HOST"
@@ -84,7 +84,7 @@ class DockerLocation:
 def suggest_how_to_start_docker() -> tuple[str, ...]:
     """Return advice for the user if no Docker daemon responds.
 
-    `invoke setup` can only start a Docker daemon on this host, and only on Linux.
+    `kubedrill setup` can only start a Docker daemon on this host, and only on Linux.
     """
     if docker_socket.remote_host():
         if os.environ.get("DOCKER_HOST"):
@@ -93,7 +93,7 @@ def suggest_how_to_start_docker() -> tuple[str, ...]:
     if engine.current() is engine.PODMAN:
         return tuple(engine.suggest_podmans_socket())
     if facts.is_linux():
-        return ("run: invoke setup",)
+        return ("run: kubedrill setup",)
     return (START_ANY_DAEMON_HINT,)
 
 
@@ -227,7 +227,7 @@ def suggest_engine_of_root(info: Mapping[str, Any]) -> list[str]:
     """Return advice for a user whose engine is rootless."""
     if podman.is_podman(info):
         return engine.suggest_podmans_socket()
-    return ["unset DOCKER_HOST, then run: invoke setup"]
+    return ["unset DOCKER_HOST, then run: kubedrill setup"]
 
 
 def require_usable(

@@ -75,7 +75,9 @@ def ensure_docker(
         return "started Docker (systemctl start docker)"
     # An injected `start` function, as in tests, needs no real dockerd.
     if not shutil.which("dockerd") and start is shell.start_daemon:
-        raise MissingPrerequisite("there is no dockerd on this machine", todo=["run: invoke setup"])
+        raise MissingPrerequisite(
+            "there is no dockerd on this machine", todo=["run: kubedrill setup"]
+        )
     files = PID_FILES if pid_files is None else pid_files
     return _start_without_systemd(start, wait_until_responding, files, log)
 
@@ -143,7 +145,8 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
     """
     if engine.current() is engine.PODMAN:
         raise MissingPrerequisite(
-            "this host has Podman, which has no daemon to stop; run: invoke scenario cold-restart"
+            "this host has Podman, which has no daemon to stop; run: "
+            "kubedrill scenario cold-restart"
         )
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = capabilities.pid_from(file)
@@ -151,14 +154,14 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
     can_start_again = not systemd and _is_docker_local()
     if not can_start_again or pid is None or capabilities.process_name(pid) != "dockerd":
         raise MissingPrerequisite(
-            "`invoke setup` did not start Docker, so kubedrill does not stop it",
+            "`kubedrill setup` did not start Docker, so kubedrill does not stop it",
             evidence=[
                 f"{file}: {pid or 'no process'}",
                 f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}",
             ],
             todo=[
                 "if this machine has no systemd: stop that daemon, unset DOCKER_HOST, and run: "
-                "invoke setup"
+                "kubedrill setup"
             ],
         )
     if not facts.is_root():

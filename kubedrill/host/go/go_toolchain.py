@@ -211,7 +211,7 @@ def build_missing_error(choice: Choice, required: Version) -> MissingPrerequisit
     description = f"{name(toolchain.version)} at {toolchain.path}" if toolchain else "no go command"
     todo = []
     if choice.package:
-        todo.append(f"apt-get install {choice.package}, which `invoke setup` does")
+        todo.append(f"apt-get install {choice.package}, which `kubedrill setup` does")
     todo.append(
         "install Go 1.13 or newer (go.dev/doc/install) in /usr/local/go; "
         f"it fetches {name(required)} itself"
@@ -271,7 +271,7 @@ def read_version_line(path: str, toolchain: str = _LOCAL) -> str:
         file_status = Path(path).stat()
     except OSError as error:
         raise MissingPrerequisite(
-            f"there is no go command at {path}", todo=["run: invoke setup"]
+            f"there is no go command at {path}", todo=["run: kubedrill setup"]
         ) from error
     return _run_go_version(path, toolchain, file_status.st_ino, file_status.st_mtime_ns)
 

@@ -1,4 +1,4 @@
-"""Start the libvirt daemon for `invoke setup --provider vagrant`, and check that it responds.
+"""Start the libvirt daemon for `kubedrill setup --provider vagrant`, and check that it responds.
 
 Without systemd, as in a CI container, kubedrill adjusts qemu.conf and runs libvirtd directly.
 """
@@ -53,7 +53,7 @@ def check(run: Run = shell.run) -> None:
         raise DaemonUnavailable(
             "libvirt does not respond",
             evidence=[f"tried {URI}"],
-            todo=["run: invoke setup --provider vagrant"],
+            todo=["run: kubedrill setup --provider vagrant"],
         )
 
 
@@ -78,7 +78,9 @@ def ensure(
         systemd = facts.systemd_runs() if systemd is None else systemd
         root = facts.is_root() if root is None else root
         if not root:
-            command = "systemctl start libvirtd" if systemd else "invoke setup --provider vagrant"
+            command = (
+                "systemctl start libvirtd" if systemd else "kubedrill setup --provider vagrant"
+            )
             raise MissingPrerequisite(
                 "libvirt does not respond to this user",
                 todo=["sudo usermod -aG libvirt $USER    (then log in again)", f"sudo {command}"],

@@ -1,4 +1,4 @@
-"""Implement `invoke setup --provider vagrant`, which installs what VMs as nodes need.
+"""Implement `kubedrill setup --provider vagrant`, which installs what VMs as nodes need.
 
 kubedrill installs and starts libvirt, but never installs VirtualBox.
 """
@@ -20,7 +20,7 @@ _LIBVIRT_DRIVER = "auto"
 INSTALL_VAGRANT_HINT = (
     "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install"
 )
-_RUN_AGAIN_HINT = "then run again: invoke setup --provider vagrant"
+_RUN_AGAIN_HINT = "then run again: kubedrill setup --provider vagrant"
 NO_VAGRANT_PACKAGE_HINTS = (
     INSTALL_VAGRANT_HINT,
     "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install "
@@ -28,7 +28,7 @@ NO_VAGRANT_PACKAGE_HINTS = (
     "or, in place of the plugin, install VirtualBox: vm.driver auto then takes it",
     _RUN_AGAIN_HINT,
     "or use Debian 12, which has packages of both; "
-    "or use containers, which need neither: invoke up",
+    "or use containers, which need neither: kubedrill up",
 )
 # With VirtualBox installed, Vagrant needs no plugin.
 _HINTS_WITH_VIRTUALBOX = (INSTALL_VAGRANT_HINT, _RUN_AGAIN_HINT)
@@ -182,7 +182,7 @@ def _build_install_error(packages: Sequence[Prerequisite], *, has_apt: bool) -> 
     else:
         advice = f"install these packages (Debian's names): {names}"
     return MissingPrerequisite(
-        "`invoke setup` may not add what is missing for VMs on this machine",
+        "`kubedrill setup` may not add what is missing for VMs on this machine",
         evidence=[f"{prerequisite.package}: {prerequisite.why}" for prerequisite in packages],
         todo=[advice],
     )

@@ -15,7 +15,7 @@ from kubedrill.system import shell
 
 VIRTUALBOX = "virtualbox"
 INSTALL_VIRTUALBOX = "install VirtualBox: https://www.virtualbox.org/wiki/Linux_Downloads"
-_RUN_SETUP_HINT = "run: invoke setup --provider vagrant"
+_RUN_SETUP_HINT = "run: kubedrill setup --provider vagrant"
 _JOIN_KVM_GROUP_HINT = "join the group kvm, and log in again: sudo usermod -aG kvm $USER"
 _ENABLE_KVM_HINT = (
     "enable virtualization in the firmware, or nested virtualization if this host is a VM"
@@ -69,7 +69,7 @@ def require(driver: str) -> None:
 def _advise_on_hypervisors() -> list[str]:
     if not has_virtualbox():
         return [_RUN_SETUP_HINT, f"or, for vm.driver auto or virtualbox, {INSTALL_VIRTUALBOX}"]
-    # If VirtualBox is installed, `invoke setup` does not install libvirt, so list its packages.
+    # If VirtualBox is installed, `kubedrill setup` does not install libvirt, so list its packages.
     missing = [needed.package for needed in prerequisites.FOR_LIBVIRT if not needed.installed()]
     advice = [f"install these packages (Debian's names): {' '.join(missing)}"] if missing else []
     return [

@@ -68,7 +68,7 @@ def ensure(kubernetes: str) -> Path:
         raise BuildFailed(
             f"Go cannot find all modules of Kubernetes {kubernetes}",
             evidence=error.evidence,
-            todo=["see what is available: invoke build --list"],
+            todo=["see what is available: kubedrill build --list"],
         ) from error
 
 

@@ -1,4 +1,4 @@
-"""Convert any image archive into one plain OCI archive, for `invoke load`.
+"""Convert any image archive into one plain OCI archive, for `kubedrill load`.
 
 The input may come from docker, podman, buildah, skopeo or ko. There are two formats, and some
 archives are in both. `docker save` lists its images in manifest.json. OCI lists them in index.json,
@@ -335,7 +335,8 @@ def _index_by_full_name(source: Path, images: Sequence[_Image], new_name: str) -
     unnamed = {image.manifest for image in images} - {image.manifest for image in named.values()}
     if unnamed and image_count == 1:
         raise InvalidSpec(
-            f"the image in {source} has no name", todo=[f"name it: invoke load {source} --as NAME"]
+            f"the image in {source} has no name",
+            todo=[f"name it: kubedrill load {source} --as NAME"],
         )
     if unnamed:
         raise InvalidSpec(
@@ -410,7 +411,7 @@ def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
         if start.startswith(f"{saved_build.DIRECTORY}/".encode()):
             return InvalidSpec(
                 f"{source} is a saved build, not an image",
-                todo=[f"install it: invoke build --load {shlex.quote(str(source))}"],
+                todo=[f"install it: kubedrill build --load {shlex.quote(str(source))}"],
             )
         if start.startswith(_ZSTD) and "zst" not in tarfile.TarFile.OPEN_METH:  # Python 3.14 has it
             return InvalidSpec(

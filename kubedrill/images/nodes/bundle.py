@@ -1,4 +1,4 @@
-"""Define `Bundle`: the binaries and images that running nodes get in `invoke upgrade`.
+"""Define `Bundle`: the binaries and images that running nodes get in `kubedrill upgrade`.
 
 A running node cannot mount another image store. So it gets the new version as copied files, much as
 an operator would install them with a package manager and an image archive.

@@ -1,4 +1,4 @@
-"""Build the image for nodes that run as pods of another cluster: `invoke build --pod-image`.
+"""Build the image for nodes that run as pods of another cluster: `kubedrill build --pod-image`.
 
 A pod cannot mount the image store's volume. So this image is the node image with a copy of the
 store inside, plus the proxy. Each host keeps only one copy of the image, however many pods run from

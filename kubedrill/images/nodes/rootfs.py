@@ -373,7 +373,7 @@ def _install_in_image(
                     "behind a proxy, set HTTP_PROXY; "
                     "in a closed network, install mmdebstrap and uidmap"
                 ),
-                "then build again: invoke build",
+                "then build again: kubedrill build",
             ],
         ) from error
 
@@ -403,7 +403,7 @@ def bootstrap(
     if not workshop.has_mmdebstrap():
         raise BaseFailed(
             "this rootfs needs mmdebstrap, on Linux with the processor of the nodes",
-            todo=["install mmdebstrap and uidmap, then build again: invoke build"],
+            todo=["install mmdebstrap and uidmap, then build again: kubedrill build"],
         )
     log = paths.state() / "build-rootfs.log"
     # apt tells the deb822 format from the one-line format by the file's suffix.
@@ -420,7 +420,7 @@ def bootstrap(
             evidence=error.evidence,
             todo=[
                 f"see mmdebstrap's whole output: {log}",
-                "check that `apt-get update` works, then build again: invoke build",
+                "check that `apt-get update` works, then build again: kubedrill build",
             ],
         ) from error
 

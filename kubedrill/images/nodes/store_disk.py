@@ -80,7 +80,7 @@ def ensure(
 
 def _require_root(store: Store) -> None:
     if not facts.is_root():
-        command = paths.as_root(f"invoke build --box --kubernetes {store.kubernetes}")
+        command = paths.as_root(f"kubedrill build --box --kubernetes {store.kubernetes}")
         raise MissingPrerequisite(
             "only root can create the image store's disk",
             evidence=[f"it is copied out of {engine.name()}'s volume"],

@@ -1,4 +1,4 @@
-"""Build the Vagrant box, from which nodes are created if they are VMs: `invoke build --box`.
+"""Build the Vagrant box, from which nodes are created if they are VMs: `kubedrill build --box`.
 
 No VM is booted for this: mke2fs writes the unpacked rootfs to a disk image, and GRUB is put in
 front of it. The parameter `machine` is a CPU architecture such as 'x86_64'.
@@ -95,7 +95,7 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
         raise MissingPrerequisite(
             f"a box cannot be built on {machine}",
             evidence=["its boot loader needs x86-64"],
-            todo=["use containers: invoke up"],
+            todo=["use containers: kubedrill up"],
         )
     listed = rootfs.packages((paths.repository() / "images" / "box-packages.txt").read_text())
     return (KERNELS[suite.distribution].format(architecture=architecture), *listed)
@@ -129,7 +129,7 @@ def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt"
 
 
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
-    """Return the content addresses of the boxes and their rootfs, which `invoke prune` keeps.
+    """Return the content addresses of the boxes and their rootfs, which `kubedrill prune` keeps.
 
     The list is empty on a CPU architecture for which no box can be built.
     """
@@ -239,7 +239,7 @@ def _require_prerequisites(kind: Kind) -> None:
         raise MissingPrerequisite(
             "only root can build a box",
             evidence=["files of all owners are written into its file system"],
-            todo=[f"run: {paths.as_root('invoke build --box')}"],
+            todo=[f"run: {paths.as_root('kubedrill build --box')}"],
         )
     tools = ["grub-mkimage", "grub-fstest", "sfdisk", "mke2fs", "ssh-keygen"]
     if kind == "libvirt":
@@ -249,7 +249,7 @@ def _require_prerequisites(kind: Kind) -> None:
         raise MissingPrerequisite(
             "tools that build a box are missing",
             evidence=missing_tools or [f"there is no {GRUB}/boot.img"],
-            todo=["run: invoke setup --provider vagrant"],
+            todo=["run: kubedrill setup --provider vagrant"],
         )
 
 
@@ -297,7 +297,7 @@ def _unpack(base: Path, root: Path) -> box_kernel.Kernel:
         base.unlink()
         todo = [
             f"see what mmdebstrap installed: {paths.state() / 'build-rootfs.log'}",
-            "or use containers, which need no kernel of their own: invoke up",
+            "or use containers, which need no kernel of their own: kubedrill up",
         ]
         raise BuildFailed(error.what, evidence=error.evidence, todo=todo) from error
     return kernel

@@ -109,7 +109,7 @@ def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
         if not arguments:
             raise BuildFailed(
                 f"{CHANNEL} has no {title}, or does not respond",
-                todo=["see what is available: invoke build --list"],
+                todo=["see what is available: kubedrill build --list"],
             )
         # Unpack into the temporary directory around `target`, and keep only the binaries.
         _client("fetch", str(target.parent), *arguments, timeout=_RELEASE_SECONDS)

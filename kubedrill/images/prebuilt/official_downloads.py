@@ -96,7 +96,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
                         "if curl refuses a certificate: "
                         "containers do not trust a CA that only your machine has"
                     ),
-                    "or use another source: invoke build --source conda-forge",
+                    "or use another source: kubedrill build --source conda-forge",
                 ],
             )
         unpack(fetched, directory)

@@ -1,1 +1,1 @@
-"""Saved builds: `invoke build --save` and `--load`."""
+"""Saved builds: `kubedrill build --save` and `--load`."""

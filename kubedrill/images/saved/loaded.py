@@ -1,4 +1,4 @@
-"""Find the builds that the user has installed with `invoke build --load`.
+"""Find the builds that the user has installed with `kubedrill build --load`.
 
 A loaded build lets a machine create clusters without Go, apt or a network. Docker holds its node
 image and its image store. A directory in the cache holds its description and the binaries of

@@ -1,4 +1,4 @@
-"""Install a saved build: `invoke build --load`.
+"""Install a saved build: `kubedrill build --load`.
 
 The names of the image and the volume are made from the checksums of their contents, never taken
 from the file. So a load cannot replace anything else, and loading the same build again changes
@@ -146,7 +146,7 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
         "created": "1970-01-01T00:00:00Z",
         "config": read_image_config(),
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{description.node_layer}"]},
-        "history": [{"created_by": "invoke build --load"}],
+        "history": [{"created_by": "kubedrill build --load"}],
     }
     manifest = [{"Config": "config.json", "RepoTags": [tag], "Layers": [NODE]}]
     for name, content in (("config.json", config), ("manifest.json", manifest)):

@@ -1,4 +1,4 @@
-"""Read and write a saved build: the file of `invoke build --save` and `--load`.
+"""Read and write a saved build: the file of `kubedrill build --save` and `--load`.
 
 The file is a plain tar with one directory. In a registry, the same tar is the only layer of an
 image. The image store stays a packed archive inside, because an image's layer cannot hold its
@@ -122,8 +122,8 @@ def not_a_build_error(location: str) -> KubedrillError:
     return KubedrillError(
         f"{location} is not a saved build; nothing was changed",
         todo=[
-            "create one with: invoke build --save FILE.tar",
-            "to load an image into a cluster instead: invoke load IMAGE",
+            "create one with: kubedrill build --save FILE.tar",
+            "to load an image into a cluster instead: kubedrill load IMAGE",
         ],
     )
 
@@ -180,7 +180,7 @@ def _require_compatible(description: Description, location: str) -> None:
             f"{processor.node_architecture()}; nothing was changed",
             todo=[
                 f"load a build that was saved on {processor.node_architecture()}",
-                "or build here: invoke build",
+                "or build here: kubedrill build",
             ],
         )
     if description.recipes != hash_recipes():
@@ -197,7 +197,7 @@ def _other_version_error(location: str, why: str) -> KubedrillError:
                 "use the same version of kubedrill as whoever saved it, "
                 "with no changed or added files in images/"
             ),
-            "or build here: invoke build",
+            "or build here: kubedrill build",
         ],
     )
 

@@ -1,4 +1,4 @@
-"""Parse the argument of `invoke build --save` and `--load`: where a saved build is.
+"""Parse the argument of `kubedrill build --save` and `--load`: where a saved build is.
 
 The location is a file, or an image in a registry if it begins with `oci://`. For `--load`, either
 may end with `@sha256:DIGEST`. The parameter `kubernetes` only chooses the tag for a registry
@@ -85,7 +85,7 @@ def _missing_file_error(text: str, location: BuildFile) -> InvalidSpec:
         )
     if text and location.path.is_dir():
         return InvalidSpec(
-            f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"]
+            f"'{text}' is a directory", todo=["name the file that `kubedrill build --save` wrote"]
         )
     shown_name = location if text else ""  # an empty path would be shown as '.'
     return InvalidSpec(f"there is no file '{shown_name}'", todo=["check the name", _REGISTRY_HINT])
@@ -106,7 +106,7 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
     if marker and not re.fullmatch(_SHA256_DIGITS, digits):
         raise InvalidSpec(
             f"'sha256:{digits}' is not a digest",
-            todo=["copy all 64 digits that `invoke build --save` printed"],
+            todo=["copy all 64 digits that `kubedrill build --save` printed"],
         )
     digest = f"sha256:{digits.lower()}" if marker else ""
     if not name.startswith(SCHEME):

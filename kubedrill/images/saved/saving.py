@@ -1,4 +1,4 @@
-"""Save a build to a file or a registry, for use on another machine: `invoke build --save`.
+"""Save a build to a file or a registry, for use on another machine: `kubedrill build --save`.
 
 Credentials that may have got into the build, such as a proxy's password, are removed, or else the
 build is refused.

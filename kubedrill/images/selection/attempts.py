@@ -87,7 +87,7 @@ class Attempts:
         raise InvalidSpec(
             f"Kubernetes {wanted} is not available here; nothing was created",
             evidence=[reason],
-            todo=["see what is available: invoke build --list"],
+            todo=["see what is available: kubedrill build --list"],
         )
 
     def _list_builders(self, choice: SourceChoice) -> Iterator[Builder]:

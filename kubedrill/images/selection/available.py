@@ -1,4 +1,4 @@
-"""List the Kubernetes versions that this host can get, for `invoke build --list`."""
+"""List the Kubernetes versions that this host can get, for `kubedrill build --list`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""List the bases of nodes, in the order in which `invoke build` tries them."""
+"""List the bases of nodes, in the order in which `kubedrill build` tries them."""
 
 from __future__ import annotations
 

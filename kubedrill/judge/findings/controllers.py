@@ -156,7 +156,7 @@ class Unmeasured:
         """Return why the workload was not measured, with advice if that prevents a pass."""
         text = f"{self.name} was {_UNMEASURED}: {_REASONS[self.reason]}"
         if self.reason is NoEvidence.LOST:
-            advice = "restart it, and test it with `invoke rehearse --event api-outage`"
+            advice = "restart it, and test it with `kubedrill rehearse --event api-outage`"
             return f"{text} of the API server, and may still be deaf; {advice}"
         if self.is_doubt:
             return f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml"

@@ -55,7 +55,7 @@ _LASTING_MIN_FAILURES = 5
 _IMPRECISE_SECONDS = 2
 _AFTER_UNDO = "after undo"
 # Regular expressions that match a position in a text, and no characters.
-_BEFORE_COMMAND = r"(?=\b(?:kubectl|invoke|docker) )"
+_BEFORE_COMMAND = r"(?=\b(?:kubectl|kubedrill|docker) )"
 _AT_NAME_START = r"(?<![\w/.-])"
 _BEFORE_NODE_NAME = r"(?=(?:(?:control-plane|worker|etcd)-\d+|load-balancer)(?![.-]?\w))"
 

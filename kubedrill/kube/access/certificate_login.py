@@ -1,7 +1,7 @@
 """Log in to a Kubernetes API with a client certificate, without the `kubernetes` library.
 
 This is the fast path, and it fits every cluster that kubedrill creates. Importing the library would
-take a fifth of the CPU time of `invoke status`.
+take a fifth of the CPU time of `kubedrill status`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kubedrill.host import tls as host_tls
 
 _CLUSTER_KEYS = {"server", "certificate-authority-data"}
 _USER_KEYS = {"client-certificate-data", "client-key-data"}
-# Size of the connection pool: one connection for each thread that `invoke up` runs.
+# Size of the connection pool: one connection for each thread that `kubedrill up` runs.
 _OPEN_CONNECTIONS = 16
 
 

@@ -350,7 +350,7 @@ def _bad_admin_conf_error(name: str, why: str) -> KubedrillError:
         f"the admin.conf for {name} cannot be used",
         evidence=[why],
         todo=[
-            "see the file: invoke exec control-plane-1 'cat /etc/kubernetes/admin.conf' "
+            "see the file: kubedrill exec control-plane-1 'cat /etc/kubernetes/admin.conf' "
             f"--name {name}"
         ],
     )

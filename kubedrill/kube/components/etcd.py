@@ -247,7 +247,7 @@ def healthy(cluster: ClusterNodes) -> list[str]:
     if node is None:
         raise NotFound(
             "no node with an etcd member is running",
-            todo=[ClusterHint("see the nodes: invoke status")],
+            todo=[ClusterHint("see the nodes: kubedrill status")],
         )
     # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.
     script = f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"

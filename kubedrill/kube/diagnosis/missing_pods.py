@@ -165,7 +165,7 @@ class MissingPods:
             todo.append(
                 ClusterHint(
                     "remove pods that request the room, or add a node: "
-                    f"invoke add-node --name {self.cluster}"
+                    f"kubedrill add-node --name {self.cluster}"
                 )
             )
         error_class = Hopeless if is_hopeless else KubedrillError

@@ -90,7 +90,7 @@ def inspect_host(docker: Docker) -> DockerHost:
     image = _find_image(docker)
     if image is None:
         raise KubedrillError(
-            f"{engine.name()} has no image to inspect its host with", todo=["run: invoke build"]
+            f"{engine.name()} has no image to inspect its host with", todo=["run: kubedrill build"]
         )
     info = docker.info()
     is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))

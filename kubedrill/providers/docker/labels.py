@@ -65,7 +65,7 @@ def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
     """Replace all metadata of a cluster."""
     current = read(docker, cluster)
     if current is None:
-        raise NotFound(f"there is no cluster '{cluster}'", todo=["see: invoke status"])
+        raise NotFound(f"there is no cluster '{cluster}'", todo=["see: kubedrill status"])
     if dict(current.metadata) == dict(metadata):
         return
     changes = _read_changes(docker, cluster)

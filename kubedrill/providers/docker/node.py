@@ -267,7 +267,7 @@ class DockerNode(NamedNode):
         return NotFound(
             f"the node {self._name} is not running",
             evidence=[*(error.evidence or [error.what]), *console_lines],
-            todo=["see: invoke status"],
+            todo=["see: kubedrill status"],
         )
 
     def _environment(self) -> Mapping[str, str]:

@@ -28,12 +28,12 @@ _ADVICE = {
     r"invalid mount|mount point|error mounting|bind source path": (
         "check hostPath and nodePath of the node's `mounts`"
     ),
-    r"no space left": f"make room on the disk of the containers (invoke prune), {_THEN_RETRY}",
+    r"no space left": f"make room on the disk of the containers (kubedrill prune), {_THEN_RETRY}",
     r"crun: write to `devices\.deny`": (
         "with cgroup v1, crun cannot start a node a second time: "
         'set runtime = "runc" in containers.conf, and create the cluster again'
     ),
-    r"no such image": "run: invoke build",
+    r"no such image": "run: kubedrill build",
 }
 
 
@@ -85,4 +85,4 @@ def _choose_advice(message: str) -> str:
     for pattern, advice in _ADVICE.items():
         if re.search(pattern, message):
             return advice
-    return "run: invoke doctor"
+    return "run: kubedrill doctor"

@@ -122,7 +122,7 @@ class PodNode(NamedNode):
         test_path = f'mountpoint --quiet /var || exit {not_mounted_status}; test -e "$1"'
         status = self._run_in_pod(["sh", "-c", test_path, "sh", path], check=False).status
         if status == not_mounted_status:
-            raise NoAnswer(f"{self._name} is starting", todo=["see: invoke status"])
+            raise NoAnswer(f"{self._name} is starting", todo=["see: kubedrill status"])
         if status != 0:
             raise NotFound(f"{self._name} has no {path}")
         with tempfile.NamedTemporaryFile(prefix="kubedrill-") as sink:
@@ -195,7 +195,7 @@ class PodNode(NamedNode):
             raise KubedrillError(
                 f"{self._name} did not {action}",
                 evidence=result.output.splitlines()[-5:],
-                todo=["see: invoke status"],
+                todo=["see: kubedrill status"],
             )
 
     def _kubectl_argv(self, *arguments: str) -> list[str]:
@@ -250,13 +250,13 @@ class PodNode(NamedNode):
     def _build_kubectl_error(self, result: Result) -> KubedrillError:
         """Return the error for a failure of kubectl itself."""
         if any(words.format(self._name) in result.stderr for words in _POD_GONE_MESSAGES):
-            return NotFound(f"the node {self._name} is gone", todo=["see: invoke status"])
+            return NotFound(f"the node {self._name} is gone", todo=["see: kubedrill status"])
         evidence = result.output.splitlines()[-5:]
         if any(words in result.stderr for words in _POD_DOWN_MESSAGES):
             return NoAnswer(
                 f"the pod of {self._name} does not run",
                 evidence=evidence,
-                todo=["see: invoke status"],
+                todo=["see: kubedrill status"],
             )
         # In the hint, show the plain name of kubectl instead of its path.
         _kubectl_path, *arguments = self._kubectl_argv("get", "pods")

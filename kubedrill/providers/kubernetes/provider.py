@@ -41,7 +41,7 @@ _ROOM_SECONDS = 300
 _REFUSAL_SECONDS = 60
 _NO_POD_YET = "the pod is not there yet"
 _SEE_DOCTOR_HINT = (
-    "see what the host cluster must allow: invoke doctor --provider kubernetes --context CTX"
+    "see what the host cluster must allow: kubedrill doctor --provider kubernetes --context CTX"
 )
 # Transient API error: the controller manager has not yet created the new namespace's
 # ServiceAccount.
@@ -174,7 +174,7 @@ class KubernetesProvider:
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         network = self.network(cluster)
         if network is None:
-            raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
+            raise NotFound(f"there is no cluster {cluster}", todo=["see: kubedrill status"])
         location = self._load(cluster)
         changed = NetworkSpec(network.subnet, metadata)
         if location.proxy:
@@ -428,13 +428,13 @@ def _build_obstacle_error(
     elif objects.is_local(host.image):
         headline = f"{host.context} lacks the image of nodes"
         todo = [
-            "invoke build --pod-image node.tar",
+            "kubedrill build --pod-image node.tar",
             "then load this file into each host: docs/nodes-as-pods.md",
         ]
         is_hopeless = True  # no registry has the image, so a later pull cannot succeed
     else:
         headline = f"{host.context} lacks the image of nodes"
-        todo = [f"push it: invoke build --pod-image {host.image}"]
+        todo = [f"push it: kubedrill build --pod-image {host.image}"]
         is_hopeless = seconds >= _PULL_SECONDS  # a registry may fail now and then
     error_class = Hopeless if is_hopeless else KubedrillError
     return error_class(headline, evidence=[reason], todo=todo)

@@ -36,7 +36,7 @@ class CheckpointFiles:
 
     @property
     def index(self) -> Path:
-        """Path of the index. `invoke prune` keeps the boxes and disks that an index mentions."""
+        """Path of the index. `kubedrill prune` keeps the boxes and disks that an index mentions."""
         return self.cluster_directory / f"{_PREFIX}{self.name}.json"
 
     @property
@@ -78,13 +78,15 @@ class CheckpointFiles:
     def _require_savable(self, cluster: VmCluster, hypervisor: Hypervisor) -> None:
         """Raise unless the cluster has nodes, all are stopped, and the checkpoint's name is new."""
         if not cluster.vms:
-            raise NotFound(f"the cluster {cluster.name} has no nodes", todo=["see: invoke status"])
+            raise NotFound(
+                f"the cluster {cluster.name} has no nodes", todo=["see: kubedrill status"]
+            )
         if self.index.exists():
             raise KubedrillError(
                 f"{cluster.name} already has a checkpoint '{self.name}'; nothing was changed",
                 todo=[
                     "choose another name, or: "
-                    f"invoke checkpoint --remove {self.name} --name {cluster.name}"
+                    f"kubedrill checkpoint --remove {self.name} --name {cluster.name}"
                 ],
             )
         running = [vm.name for vm in cluster.vms if hypervisor.state(vm.domain) != "stopped"]
@@ -92,7 +94,7 @@ class CheckpointFiles:
             raise KubedrillError(
                 f"{cluster.name} cannot be saved while nodes are running",
                 evidence=running,
-                todo=[f"run: invoke stop --name {cluster.name}"],
+                todo=[f"run: kubedrill stop --name {cluster.name}"],
             )
 
     def _write_index(self, cluster: VmCluster) -> None:
@@ -117,7 +119,7 @@ class CheckpointFiles:
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
-                todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
+                todo=[f"create it: kubedrill checkpoint {self.name} --name {cluster}"],
             )
         needed = set()
         for vm in self.cluster().vms:
@@ -129,7 +131,7 @@ class CheckpointFiles:
             raise KubedrillError(
                 f"files of the checkpoint '{self.name}' are missing; nothing was restored",
                 evidence=missing,
-                todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],
+                todo=[f"see the other checkpoints: kubedrill checkpoint --list --name {cluster}"],
             )
 
     def restore_disk(self, vm: Vm, hypervisor: Hypervisor) -> None:

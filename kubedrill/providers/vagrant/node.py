@@ -164,7 +164,7 @@ class VagrantNode(NamedNode):
         current_state = self.state()
         if current_state == "paused":
             raise KubedrillError(
-                f"{self.name} is paused and cannot be started", todo=["see: invoke status"]
+                f"{self.name} is paused and cannot be started", todo=["see: kubedrill status"]
             )
         if current_state == "stopped":
             self._ssh.disconnect()
@@ -299,5 +299,5 @@ class VagrantNode(NamedNode):
             raise NoAnswer(
                 f"the node {self.name} is running but does not respond",
                 evidence=error.evidence,
-                todo=["see: invoke logs"],
+                todo=["see: kubedrill logs"],
             ) from error

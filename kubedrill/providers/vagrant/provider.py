@@ -128,7 +128,7 @@ class VagrantProvider:
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         directory = self._home / cluster
         if not state.exists(directory):
-            raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
+            raise NotFound(f"there is no cluster {cluster}", todo=["see: kubedrill status"])
         with state.changing(directory) as stored:
             stored.replace_metadata(metadata)
 
@@ -392,5 +392,5 @@ def _build_creation_error(spec: NodeSpec, error: KubedrillError) -> KubedrillErr
     return KubedrillError(
         f"the node {spec.name} could not be created",
         evidence=str(error).splitlines(),
-        todo=["run: invoke doctor"],
+        todo=["run: kubedrill doctor"],
     )

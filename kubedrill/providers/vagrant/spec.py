@@ -123,7 +123,7 @@ def from_json(text: str) -> VmCluster:
         raise KubedrillError(
             "the saved state of a cluster of VMs cannot be read",
             evidence=[str(error)],
-            todo=["run: invoke down"],
+            todo=["run: kubedrill down"],
         ) from error
 
 

@@ -62,7 +62,7 @@ class Machines:
             raise MissingPrerequisite(
                 "there is no command 'vagrant' on this machine",
                 evidence=[str(error)],
-                todo=["run: invoke setup --provider vagrant"],
+                todo=["run: kubedrill setup --provider vagrant"],
             ) from error
         except subprocess.CalledProcessError as error:
             lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]

@@ -49,7 +49,7 @@ def require_possible(cluster: Cluster, reach: Sequence[str]) -> None:
         flags = " ".join(f"--reach {target}" for target in (*opened, *closed))
         raise InvalidSpec(
             f"the cluster {spec.name} has a firewall of its own, which blocks {', '.join(closed)}",
-            todo=[ClusterHint(f"open that first: invoke up --name {spec.name} {flags}")],
+            todo=[ClusterHint(f"open that first: kubedrill up --name {spec.name} {flags}")],
         )
 
 

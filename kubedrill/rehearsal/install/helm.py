@@ -31,7 +31,7 @@ from kubedrill.system.wait import until
 _REVISIONS = 3
 # A shell wrapper that writes its PID to the file $0, and then becomes Helm ("$@"). A background
 # loop kills Helm if kubedrill dies. After a `kill -9` of kubedrill, Helm would otherwise go on
-# creating the objects that `invoke heal` is removing.
+# creating the objects that `kubedrill heal` is removing.
 _WATCHDOG_SCRIPT = """\
 echo $$ >"$0"
 while kill -0 $$; do kill -0 $PPID || kill -9 $$; sleep 1; done </dev/null >/dev/null 2>&1 &

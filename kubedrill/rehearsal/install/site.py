@@ -111,7 +111,7 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
             cluster, console, _collect_image_names(images), is_borrowed, keep, is_audited=is_audited
         )
         if keep:
-            command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
+            command = f"kubedrill kubeconfig --merge --name {cluster.spec.name}"
             console.say(f"the cluster stays; to use it: {command}")
 
 

@@ -85,8 +85,8 @@ class Settings:
             raise InvalidSpec(
                 "name the manifests of your application",
                 todo=[
-                    "invoke rehearse --filename k8s/",
-                    "or name its chart: invoke rehearse --chart ./chart",
+                    "kubedrill rehearse --filename k8s/",
+                    "or name its chart: kubedrill rehearse --chart ./chart",
                     f"or list them under `filename` in {SETTINGS_FILE}",
                 ],
             )

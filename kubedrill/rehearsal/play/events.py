@@ -271,7 +271,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
             zones.setdefault(node.zone, []).append(node.name)
     if len(zones) < 2:
         raise EventNotPlayable(
-            "the workers are not in several zones (invoke up --zones 3)", kind="zones"
+            "the workers are not in several zones (kubedrill up --zones 3)", kind="zones"
         )
     for zone in node_loss.pick_places(app, zones):
         lost = zones[zone]

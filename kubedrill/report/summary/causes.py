@@ -24,7 +24,7 @@ _REPORT_LAG_SECONDS = 1.0
 _LOAD_BALANCED_PROBES = ("api-read", "api-read-kept", "api-write", "watch")
 _FIX_THE_BALANCER = NextStep(
     "finds the setting of the load balancer that is too slow",
-    "invoke scenario endpoint-failover --endpoint",
+    "kubedrill scenario endpoint-failover --endpoint",
 )
 
 
@@ -91,7 +91,7 @@ def suggest_checkups(run: Run) -> list[NextStep]:
             namespaces.append(service["namespace"])
     steps = []
     for namespace in dict.fromkeys(namespaces):
-        command = ["invoke", "checkup", "--namespace", namespace, *_list_cluster_flags(run)]
+        command = ["kubedrill", "checkup", "--namespace", namespace, *_list_cluster_flags(run)]
         steps.append(NextStep("names what to fix", shlex.join(command)))
     return steps
 

@@ -254,7 +254,7 @@ class ControllerCheck:
         lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
 
         demands = lab.internal.controllers
-        # Only `invoke rehearse` sets `has_requests`. Otherwise, the user's services count.
+        # Only `kubedrill rehearse` sets `has_requests`. Otherwise, the user's services count.
         if demands.has_requests is None:
             demands = replace(demands, has_requests=bool(lab.monitor.own_services))
         all_rows = coverage.add_doubts([*rows, *unmeasured_rows], self.workloads, frozen, demands)

@@ -52,7 +52,7 @@ def _examine_settings(drill: Scenario, candidate: Cluster) -> Rejection | None:
     wanted = drill.spec(spec.name)
     remedies = []
     if spec.control_planes < wanted.control_planes:
-        command = f"invoke add-node --control-plane --name {spec.name}"
+        command = f"kubedrill add-node --control-plane --name {spec.name}"
         remedies.append(f"add control planes until it has {wanted.control_planes}: {command}")
     if spec.workers < drill.min_workers:
         remedies.append(_advise_on_worker(spec.name))
@@ -102,9 +102,9 @@ def _find_unfinished_work(candidate: Cluster) -> str:
     if candidate.interrupted:
         return f"the cluster has an {candidate.interrupted}"
     if fault_journals.has_lab(name):
-        return f"a lab is open there; to end it: invoke course --undo --name {name}"
+        return f"a lab is open there; to end it: kubedrill course --undo --name {name}"
     if not Journal.of(name).is_empty():
-        return f"a killed drill left faults in the cluster: run `invoke heal --name {name}`"
+        return f"a killed drill left faults in the cluster: run `kubedrill heal --name {name}`"
     return ""
 
 
@@ -122,4 +122,4 @@ def _examine_nodes(drill: Scenario, name: str, nodes: Sequence[NodeSnapshot]) ->
 
 
 def _advise_on_worker(name: str) -> str:
-    return f"add a worker: invoke add-node --name {name}"
+    return f"add a worker: kubedrill add-node --name {name}"

@@ -1,4 +1,4 @@
-"""Run a drill on a shared cluster: `invoke scenario --context NAME`."""
+"""Run a drill on a shared cluster: `kubedrill scenario --context NAME`."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
         raise InvalidSpec(
             f"{', '.join(node_drills)} breaks a node, which others use, too",
             todo=[
-                "see what that takes: invoke doctor --allow nodes --context NAME",
+                "see what that takes: kubedrill doctor --allow nodes --context NAME",
                 "then allow it: --allow nodes",
             ],
         )
@@ -118,7 +118,8 @@ def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
                 "it breaks nodes, the control plane or what all pods need, and others use them, too"
             ],
             todo=[
-                f"run it on a cluster of kubedrill's own: invoke scenario {refused_drills[0]}",
-                "or change your cluster yourself, and measure that: invoke measure --context NAME",
+                f"run it on a cluster of kubedrill's own: kubedrill scenario {refused_drills[0]}",
+                "or change your cluster yourself, and measure that: "
+                "kubedrill measure --context NAME",
             ],
         )

@@ -86,7 +86,7 @@ def describe(line: CommandLine, drill: str) -> str:
     """Return the masked command that repeats one drill; '' if `line` runs no drills."""
     if line.task not in _TASKS:
         return ""
-    words = ["invoke", line.task]
+    words = ["kubedrill", line.task]
     if line.task == "scenario":
         words.append(drill)
     for name, value in line.flags.items():

@@ -69,7 +69,7 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
 
 
 def _is_expendable(lab: Lab, node: str) -> bool:
-    """Return whether a node's data may be lost: `invoke rehearse` itself installed its pods."""
+    """Return whether a node's data may be lost: `kubedrill rehearse` itself installed its pods."""
     return lab.internal.services.is_rehearsal and lab.cluster.node(node).role == "worker"
 
 

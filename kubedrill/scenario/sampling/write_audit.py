@@ -84,7 +84,7 @@ class WriteAudit:
         if self._stored is None:
             raise KubedrillError(
                 "the writes could not be read back",
-                todo=[ClusterHint("see the cluster: invoke status")],
+                todo=[ClusterHint("see the cluster: kubedrill status")],
             )
         return lost_writes(ledger(samples), self._stored, restored)
 

@@ -71,8 +71,8 @@ class Services:
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
         has_table: whether the report has a table that shows which Services were spared. Notes and
             warnings about that are then left out.
-        is_rehearsal: whether this is `invoke rehearse`, which has itself installed the application
-            on the workers. Their data may then be deleted.
+        is_rehearsal: whether this is `kubedrill rehearse`, which has itself installed the
+            application on the workers. Their data may then be deleted.
     """
 
     def __init__(self, lab: _MeasuringLab, name_context: Callable[[], str]) -> None:
@@ -361,8 +361,8 @@ class Services:
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
                     todo=[
-                        "write the new image: invoke build --image probe.tar",
-                        ClusterHint("then load it: invoke load probe.tar"),
+                        "write the new image: kubedrill build --image probe.tar",
+                        ClusterHint("then load it: kubedrill load probe.tar"),
                     ],
                 )
         silent_probes = {}

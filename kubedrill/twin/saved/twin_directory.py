@@ -98,7 +98,10 @@ def read(directory: Path) -> Twin:
     if not (directory / TWIN_FILE).is_file():
         raise InvalidSpec(
             f"{directory} is a directory without {TWIN_FILE}, so it is no saved twin",
-            todo=["name a file in it", "or save a twin: invoke up --like CONTEXT --save DIRECTORY"],
+            todo=[
+                "name a file in it",
+                "or save a twin: kubedrill up --like CONTEXT --save DIRECTORY",
+            ],
         )
     text = _read_text(directory / TWIN_FILE)
     try:

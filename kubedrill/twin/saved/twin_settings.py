@@ -17,7 +17,7 @@ from kubedrill.system.masking import masks
 from kubedrill.twin.saved import corefile, twin_directory
 from kubedrill.twin.saved.twin_directory import Twin, TwinNode
 
-_TEST_YOUR_OWN = "to test yours: invoke scenario endpoint-failover --endpoint DIRECTORY"
+_TEST_YOUR_OWN = "to test yours: kubedrill scenario endpoint-failover --endpoint DIRECTORY"
 
 
 def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:

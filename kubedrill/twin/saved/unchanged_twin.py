@@ -53,7 +53,8 @@ def explain_failure(spec: ClusterSpec, error: KubedrillError) -> StepFailed:
         "so this is a fault of kubedrill, and not of your cluster",
         evidence=[*evidence, error.what, *error.evidence],
         todo=[
-            f"save the twin, unless you have: invoke up --like {shlex.quote(context)} --save twin",
+            "save the twin, unless you have: "
+            f"kubedrill up --like {shlex.quote(context)} --save twin",
             "if the error names a setting, remove it there: from kubeadm.yaml, from the hand "
             "edits in twin.yaml, or from the Corefile",
             "run your command again with --config twin in place of --like",

@@ -161,9 +161,9 @@ def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
     if is_config_forbidden and _has_pod_of_kubeadm(survey.mirror_pods):
         return
     todo = [
-        f"check your workloads there: invoke checkup --context {context}",
-        f"run the drills that need no control plane: invoke scenario drain --context {context}",
-        "rehearse failures of your application: invoke rehearse --filename MANIFESTS",
+        f"check your workloads there: kubedrill checkup --context {context}",
+        f"run the drills that need no control plane: kubedrill scenario drain --context {context}",
+        "rehearse failures of your application: kubedrill rehearse --filename MANIFESTS",
     ]
     are_pods_forbidden = survey.mirror_pods is None
     if is_config_forbidden and are_pods_forbidden:

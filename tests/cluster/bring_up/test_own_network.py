@@ -45,7 +45,7 @@ def manifest(lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFac
 
 
 def states(lab: Cluster) -> set[str]:
-    """What `invoke status` says of the nodes."""
+    """What `kubedrill status` says of the nodes."""
     return {node.kubernetes.partition(" ")[0] for node in status.cluster_status(lab).nodes}
 
 

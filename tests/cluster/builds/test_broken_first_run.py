@@ -299,7 +299,7 @@ def test_a_build_whose_first_cluster_fails_is_not_taken_again(run: FirstRun) -> 
     name = f"registry.k8s.io/kube-apiserver:v{VERSION}"
     files = run.files({"/usr/local/bin/kube-apiserver": _EXITS})
     official_sites.publish(run.folder, oci.Image(name, files, base=run.world.with_shell))
-    with pytest.raises(KubedrillError, match="invoke up --source conda-forge"):
+    with pytest.raises(KubedrillError, match="kubedrill up --source conda-forge"):
         run.up()
     assert parts.origin(run.up(), parts.KUBERNETES) == parts.CONDA_FORGE
     assert any("the first cluster from packages did not come up" in line for line in run.lines)

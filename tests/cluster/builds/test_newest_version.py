@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 
 @pytest.fixture(scope="module")
 def lab(place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
-    """What `invoke up --workers 1 --kubernetes NEWEST --source modules` creates."""
+    """What `kubedrill up --workers 1 --kubernetes NEWEST --source modules` creates."""
     settings = {"name": f"test-{os.getpid()}", "workers": 1, "kubernetes": versions.newest_minor()}
     asked = spec_loader.load(None, settings)
     try:

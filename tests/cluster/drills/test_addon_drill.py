@@ -1,5 +1,5 @@
 """The drill addon-manager, its negative control, a kill -9 in the middle of it,
-and `invoke addons`.
+and `kubedrill addons`.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, tmp_path: P
     before, log = found(lab), tmp_path / "drill.log"
     node = lab.node("control-plane-1")
     invoke = [sys.executable, "-m", "invoke", f"--search-root={paths.repository()}"]
-    # What `invoke scenario` runs: itself it would only be the parent of what is to be killed.
+    # What `kubedrill scenario` runs: itself it would only be the parent of what is to be killed.
     flags = [
         "--drill=addon-manager",
         f"--drill-cluster={lab.spec.name}",

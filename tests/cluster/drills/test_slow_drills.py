@@ -1,4 +1,4 @@
-"""Drills that take minutes, with Kubernetes' default settings: only in `invoke test --all`."""
+"""Drills that take minutes, with Kubernetes' default settings: only in `kubedrill test --all`."""
 
 from __future__ import annotations
 

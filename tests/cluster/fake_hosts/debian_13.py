@@ -21,7 +21,7 @@ _APT_SETTINGS = ("Acquire::Check-Valid-Until", "Acquire::http::Proxy")
 
 
 def cache_directory() -> Path:
-    """Return the directory that keeps these files between runs. `invoke prune` leaves it alone."""
+    """Return the directory that keeps these files between runs. `prune` leaves it alone."""
     return paths.cache().with_name("kubedrill-tests")
 
 

@@ -74,7 +74,7 @@ def test_from_a_file_with_docker_elsewhere(
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
         try:
             assert there.invoke("build", "--load", saved.split()[-1]).stdout.endswith(
-                ": invoke up\n"
+                ": kubedrill up\n"
             )
             assert (
                 "from a loaded build"

@@ -1,4 +1,4 @@
-"""What `invoke components` tells of a real cluster, and of what is broken or rebuilt in it."""
+"""What `kubedrill components` tells of a real cluster, and of what is broken or rebuilt in it."""
 
 from __future__ import annotations
 

@@ -107,7 +107,7 @@ def test_stop_and_up_again(lab: Cluster, place: Platform, console: Console) -> N
     found = status.cluster_status(lab)
     assert {node.state for node in found.nodes} == {"stopped"}
     assert not found.healthy
-    assert "invoke start" in found.api
+    assert "kubedrill start" in found.api
     began = time.time()
     there = up.up(place, lab.spec, console)
     assert (there.api_port, [node.address for node in there.nodes]) == (lab.api_port, addresses)
@@ -174,12 +174,12 @@ def test_a_restore_that_was_cut_off_is_said_and_done_again(
             checkpoints.restore(place.provider, lab.spec.name, "cut", console)
     half = cluster.attach(place.provider, lab.spec.name)
     assert (half.nodes, half.restoring) == ((), "cut")
-    assert f"invoke restore cut --name {lab.spec.name}" in status.cluster_status(half).api
+    assert f"kubedrill restore cut --name {lab.spec.name}" in status.cluster_status(half).api
     for task in (
         lambda: lifecycle.start_and_wait(half, console),
         lambda: up.up(place, lab.spec, console, merge=False),
     ):
-        with pytest.raises(KubedrillError, match="invoke restore cut"):
+        with pytest.raises(KubedrillError, match="kubedrill restore cut"):
             task()
     restored = checkpoints.restore(place.provider, lab.spec.name, "cut", console)
     assert restored.restoring == ""

@@ -120,11 +120,11 @@ def test_the_lesson(minikube: Path, command: course.LessonCommand) -> None:
 
 
 def test_names(minikube: Path) -> None:
-    _passes(minikube, "invoke scenario dns --context minikube", "PASSED: ")
+    _passes(minikube, "kubedrill scenario dns --context minikube", "PASSED: ")
 
 
 def test_a_measurement(minikube: Path) -> None:
-    _passes(minikube, "invoke measure --context minikube --for 10s", "PASSED: ")
+    _passes(minikube, "kubedrill measure --context minikube --for 10s", "PASSED: ")
 
 
 def _passes(kubeconfig: Path, command: str, expect: str) -> None:

@@ -1,4 +1,4 @@
-"""`invoke addons` leaves a metrics-server of the user's alone."""
+"""`kubedrill addons` leaves a metrics-server of the user's alone."""
 
 from __future__ import annotations
 

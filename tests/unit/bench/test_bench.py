@@ -258,7 +258,7 @@ class TestAlone:
     def test_somebody_elses_cluster_is_neither_measured_nor_removed(self, place: Place) -> None:
         place.clusters["bench"] = ["a node of mine"]
         with (
-            pytest.raises(KubedrillError, match="invoke down --name bench"),
+            pytest.raises(KubedrillError, match="kubedrill down --name bench"),
             user_commands.reserve(place.lab(), Console()),
         ):
             pass

@@ -259,7 +259,7 @@ class TestReplace:
         members = self.members(world, MEMBERS[0])
         for name in MEMBERS[1:]:
             world.provider.node(name).disk.pop(external_etcd.CA_KEY)
-        with pytest.raises(KubedrillError, match=r"on lab-etcd-1 alone(.|\n)*invoke restore"):
+        with pytest.raises(KubedrillError, match=r"on lab-etcd-1 alone(.|\n)*kubedrill restore"):
             members.replace("etcd-1", self.wait)
         assert world.order("member remove", "kubeadm") == []
 

@@ -1,4 +1,4 @@
-"""What `invoke checkup` prints and writes, and its exit status."""
+"""What `kubedrill checkup` prints and writes, and its exit status."""
 
 from __future__ import annotations
 

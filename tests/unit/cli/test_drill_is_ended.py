@@ -1,4 +1,4 @@
-"""`invoke scenario` in processes of its own, which end as users end them:
+"""`kubedrill scenario` in processes of its own, which end as users end them:
 the fault is undone to its end.
 """
 

@@ -1,4 +1,4 @@
-"""`invoke scenario` with its real child process: each drill that was asked for has a result."""
+"""`kubedrill scenario` with its real child process: each drill that was asked for has a result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `invoke scenario` prints of drills: errors in full, then a line a drill;
+"""What `kubedrill scenario` prints of drills: errors in full, then a line a drill;
 nothing of pytest's own report.
 """
 
@@ -45,7 +45,7 @@ class Pool:
 
     def cluster(self, drill):
         if drill.title == "no cluster":
-            raise MissingPrerequisite("mine cannot be used", evidence=["too small"], todo=["see `invoke status`"])
+            raise MissingPrerequisite("mine cannot be used", evidence=["too small"], todo=["see `kubedrill status`"])
 
     def has_created(self, cluster):
         return True
@@ -86,7 +86,7 @@ def write(folder: Path, more: str, titles: dict[str, str]) -> None:
 
 
 def invoke(folder: Path, more: str = "", **titles: str) -> Result:
-    """Run `invoke scenario` in a folder that has drills of its own."""
+    """Run `kubedrill scenario` in a folder that has drills of its own."""
     write(folder, more, titles)
     command = [sys.executable, "-m", "invoke", "-r", str(paths.repository()), "scenario", *titles]
     return shell.run(command, cwd=folder, check=False, timeout=120)
@@ -143,7 +143,7 @@ def test_a_line_a_drill_then_a_count_after_all_else(tmp_path: Path) -> None:
     assert before[-4:] == [
         "d: ERROR: no usable cluster: mine cannot be used",
         "    too small",
-        "  -> see `invoke status`",
+        "  -> see `kubedrill status`",
         "clusters are taken down",
     ]
     assert not FRAMES.search(result.output)

@@ -1,4 +1,4 @@
-"""`invoke exec` and `invoke shell` choose whether a command gets a terminal."""
+"""`kubedrill exec` and `kubedrill shell` choose whether a command gets a terminal."""
 
 from __future__ import annotations
 

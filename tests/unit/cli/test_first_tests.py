@@ -1,4 +1,4 @@
-"""A plain `invoke test`: what runs, in which order, and what its last lines say."""
+"""A plain `kubedrill test`: what runs, in which order, and what its last lines say."""
 
 from __future__ import annotations
 

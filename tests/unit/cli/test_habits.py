@@ -226,19 +226,19 @@ def test_the_name_in_a_file_goes_before_the_variable(
 @pytest.mark.parametrize(
     ("cluster", "variable", "hint", "printed"),
     [
-        ("shop", "", "remove it: invoke down", "remove it: invoke down --name shop"),
+        ("shop", "", "remove it: kubedrill down", "remove it: kubedrill down --name shop"),
         (
             "shop",
             "",
-            "invoke exec w ls; invoke logs --name a",
-            "invoke exec --name shop w ls; invoke logs --name a",
+            "kubedrill exec w ls; kubedrill logs --name a",
+            "kubedrill exec --name shop w ls; kubedrill logs --name a",
         ),
-        ("lab", "web", "invoke course --check", "invoke course --name lab --check"),
-        ("lab", "", "invoke down", None),
-        ("shop", "", "invoke down --all", None),
-        ("shop", "", "kept until `invoke down`", None),
-        ("shop", "", "invoke up --kubernetes latest", None),
-        ("a; rm -r /", "", "invoke down", None),
+        ("lab", "web", "kubedrill course --check", "kubedrill course --name lab --check"),
+        ("lab", "", "kubedrill down", None),
+        ("shop", "", "kubedrill down --all", None),
+        ("shop", "", "kept until `kubedrill down`", None),
+        ("shop", "", "kubedrill up --kubernetes latest", None),
+        ("a; rm -r /", "", "kubedrill down", None),
     ],
 )
 def test_printed_commands_carry_the_name(

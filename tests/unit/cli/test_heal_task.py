@@ -1,4 +1,4 @@
-"""`invoke heal` on clusters of which some are off."""
+"""`kubedrill heal` on clusters of which some are off."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_it_says_at_once_what_must_start_first(
     journal = leave(world, Cordon("worker-1"))
     with pytest.raises(KubedrillError, match="no control plane is running") as caught:
         drills.heal(Console(), "lab")
-    assert caught.value.todo[0] == "invoke start --name lab"
+    assert caught.value.todo[0] == "kubedrill start --name lab"
     assert not journal.is_empty()
 
 
@@ -81,7 +81,7 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
         drills.heal(Console(), "")
     assert asked == ["a", "b", "c", "d"]
     assert caught.value.evidence == ("a: no response; timed out", "c: root's")
-    assert caught.value.todo == ("start it", "when c can be reached, run: invoke heal --name c")
+    assert caught.value.todo == ("start it", "when c can be reached, run: kubedrill heal --name c")
 
 
 def test_a_damaged_file_of_a_foreign_cluster_is_said(

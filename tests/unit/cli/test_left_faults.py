@@ -59,7 +59,7 @@ class TestNamed:
     def test_by_status_although_nothing_is_broken(self, capsys: Capture) -> None:
         entry, unreadable = leave("write an audit log"), leave_unreadable()
         assert "in lab: write an audit log" in printed_status(capsys)
-        assert "undo it: invoke heal" in printed_status(capsys)
+        assert "undo it: kubedrill heal" in printed_status(capsys)
         [found] = json.loads(printed_status(capsys, as_json=True))
         assert found["healthy"]
         assert found["left_faults"] == [
@@ -88,7 +88,7 @@ class TestNamed:
             with pytest.raises(Hopeless) as caught:
                 command()
             assert caught.value.evidence == ("remove the static pod",)
-            assert caught.value.todo == ("undo them: invoke heal --name lab",)
+            assert caught.value.todo == ("undo them: kubedrill heal --name lab",)
 
     def test_a_wait_in_vain_blames_the_fault(
         self,
@@ -127,11 +127,11 @@ class TestDrop:
         entry = leave("change a flag")
         with pytest.raises(HealFailed) as caught:
             drills.heal(Console(), "lab")
-        assert f"give it up: invoke heal --drop {entry} --name lab" in str(caught.value)
+        assert f"give it up: kubedrill heal --drop {entry} --name lab" in str(caught.value)
 
     def test_an_unreadable_entry(self) -> None:
         entry = leave_unreadable()
-        with pytest.raises(BrokenJournal, match=f"invoke heal --drop {entry} --name lab"):
+        with pytest.raises(BrokenJournal, match=f"kubedrill heal --drop {entry} --name lab"):
             drills.heal(Console(), "lab")
         dropping.drop(Console(), "lab", entry)
         operations.require_healed("lab")

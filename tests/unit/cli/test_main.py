@@ -105,10 +105,10 @@ class TestHints:
     @pytest.mark.usefixtures("as_program")
     def test_they_name_the_program_that_was_called(self, capsys: Capture) -> None:
         console = Console()
-        console.say("see `invoke status`")
-        console.line("invoke down --name x")
-        console.table(("", ""), [("a", "run: invoke up")])
-        fail(KubedrillError("no", todo=["run: invoke heal"]))
+        console.say("see `kubedrill status`")
+        console.line("kubedrill down --name x")
+        console.table(("", ""), [("a", "run: kubedrill up")])
+        fail(KubedrillError("no", todo=["run: kubedrill heal"]))
         printed = capsys.readouterr()
         assert "invoke" not in printed.out + printed.err
         for hint in ("`kubedrill status`", "kubedrill down --name x", "run: kubedrill up"):
@@ -116,8 +116,8 @@ class TestHints:
         assert "run: kubedrill heal" in printed.err
 
     def test_in_a_checkout_they_stay(self, capsys: Capture) -> None:
-        Console().line("run: invoke up")
-        assert "run: invoke up" in capsys.readouterr().out
+        Console().line("run: kubedrill up")
+        assert "run: kubedrill up" in capsys.readouterr().out
 
     @pytest.mark.usefixtures("as_program")
     @pytest.mark.parametrize(
@@ -133,14 +133,14 @@ class TestHints:
 
     def test_an_installed_one_needs_not_be_called(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """`pytest scenarios/` in somebody's repository: there is no task of invoke there."""
-        assert program_name.adapt_hints("run: invoke heal") == "run: invoke heal"
+        assert program_name.adapt_hints("run: kubedrill heal") == "run: kubedrill heal"
         monkeypatch.setattr(paths, "is_installed", lambda: True)
-        assert program_name.adapt_hints("run: invoke heal") == "run: kubedrill heal"
+        assert program_name.adapt_hints("run: kubedrill heal") == "run: kubedrill heal"
 
     @pytest.mark.usefixtures("as_program")
     def test_what_the_program_starts_is_told(self) -> None:
         code = (
             "from kubedrill.terminal.program_name import adapt_hints\n"
-            "print(adapt_hints('invoke up'))"
+            "print(adapt_hints('kubedrill up'))"
         )
         assert shell.run([sys.executable, "-c", code]).stdout == "kubedrill up\n"

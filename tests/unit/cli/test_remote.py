@@ -1,4 +1,4 @@
-"""`invoke measure` and `invoke build --image`: which cluster, which image, which status."""
+"""`kubedrill measure` and `kubedrill build --image`: which cluster, which image, which status."""
 
 from __future__ import annotations
 

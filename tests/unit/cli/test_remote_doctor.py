@@ -1,4 +1,4 @@
-"""The rights that `invoke doctor --rbac` prints, and what it says beside them."""
+"""The rights that `kubedrill doctor --rbac` prints, and what it says beside them."""
 
 from __future__ import annotations
 

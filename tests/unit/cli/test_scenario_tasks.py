@@ -1,4 +1,4 @@
-"""`invoke scenario`: names between flags, and a name that is mistyped."""
+"""`kubedrill scenario`: names between flags, and a name that is mistyped."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ class TestMistyped:
                 ["hello", "ha-failovr", "qqq"],
                 ["'ha-failovr'; did you mean 'ha-failover'?", "'qqq'; known: access"],
             ),
-            ([], ["none was named", "invoke scenario --list"]),
+            ([], ["none was named", "kubedrill scenario --list"]),
         ],
         ids=["one", "two", "none"],
     )
@@ -187,7 +187,7 @@ def test_flags_of_the_matrix_that_do_not_belong_together(
     with pytest.raises(SystemExit) as ended:
         tasks.matrix(Context(), **flags)
     assert ended.value.code == 2
-    assert "invoke matrix --json >FILE" in capsys.readouterr().err
+    assert "kubedrill matrix --json >FILE" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

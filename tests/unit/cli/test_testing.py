@@ -1,4 +1,4 @@
-"""`invoke test`: which tests run for which flags, in which order,
+"""`kubedrill test`: which tests run for which flags, in which order,
 and what is said of the others.
 """
 

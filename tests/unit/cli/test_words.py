@@ -1,4 +1,4 @@
-"""Words without a flag: names anywhere between flags, and the command of `invoke exec`."""
+"""Words without a flag: names anywhere between flags, and the command of `kubedrill exec`."""
 
 from __future__ import annotations
 

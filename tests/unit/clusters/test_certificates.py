@@ -128,7 +128,7 @@ def test_valid_ones_stay(world: World) -> None:
 def test_nobody_can_renew_an_expired_ca(world: World) -> None:
     Expired(world, {"control-plane-1": ["pki/ca.crt", SERVER]})
     with pytest.raises(
-        KubedrillError, match=r"a CA of lab has expired.*(\n.*)*invoke down --name lab"
+        KubedrillError, match=r"a CA of lab has expired.*(\n.*)*kubedrill down --name lab"
     ):
         certificates.renew(world.cluster, Console())
     assert ran(world, "kubeadm") == []

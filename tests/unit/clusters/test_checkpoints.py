@@ -68,7 +68,7 @@ class TestCheckpoints:
     ) -> None:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         world.provider.events.clear()
-        with pytest.raises(InvalidSpec, match="invoke checkpoint --remove clean --name lab"):
+        with pytest.raises(InvalidSpec, match="kubedrill checkpoint --remove clean --name lab"):
             operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         first, *others = whole_as_of(1).cluster.nodes
         seen = whole_as_of(1)
@@ -78,7 +78,7 @@ class TestCheckpoints:
         with pytest.raises(KubedrillError, match="not healthy"):
             operations.checkpoint(Console(), "other", "lab", listing=False, remove="")
         world.provider.node("lab-worker-1").pause()
-        with pytest.raises(KubedrillError, match="invoke resume"):
+        with pytest.raises(KubedrillError, match="kubedrill resume"):
             operations.checkpoint(Console(), "other", "lab", listing=False, remove="")
         assert world.happened("stop", "save") == []
 
@@ -88,7 +88,7 @@ class TestCheckpoints:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         notes = Journal.of("lab")
         notes.write(notes.entry("0badcafe", "kill the node lab-worker-1", "", (), ()))
-        with pytest.raises(KubedrillError, match="invoke heal --name lab"):
+        with pytest.raises(KubedrillError, match="kubedrill heal --name lab"):
             operations.checkpoint(Console(), "other", "lab", listing=False, remove="")
         operations.restore(Console(), "clean", "lab")
         assert notes.is_empty()
@@ -144,7 +144,7 @@ class TestCheckpoints:
         for name in nodes:
             world.provider.lose(name)
         world.provider.drop_network("lab")
-        with pytest.raises(NotFound, match="invoke restore clean --name lab"):
+        with pytest.raises(NotFound, match="kubedrill restore clean --name lab"):
             operations.start(Console(), "lab")
         operations.restore(Console(), "clean", "lab")
         assert (world.provider.names(), world.states()) == (nodes, {"running"})
@@ -156,7 +156,7 @@ class TestCheckpoints:
 
 
 class TestDrillsFromACheckpoint:
-    """`invoke scenario --from-checkpoint`: the refusals, and what the pool gives to each drill."""
+    """`scenario --from-checkpoint`: the refusals, and what the pool gives to each drill."""
 
     REFUSED = (
         ("lab", "other", "no checkpoint 'other' of lab(.|\n)*checkpoints: clean"),

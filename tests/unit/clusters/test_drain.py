@@ -116,7 +116,7 @@ cannot delete Pods that declare no controller (use --force to override): shop/al
                 "lab-worker-1",
                 ["--ignore-daemonsets"],
                 within=9,
-                retry_command="invoke remove-node worker-1",
+                retry_command="kubedrill remove-node worker-1",
             )
         return caught.value
 
@@ -126,7 +126,7 @@ cannot delete Pods that declare no controller (use --force to override): shop/al
         assert error.evidence == (self.FAILED.splitlines()[4], "lab-worker-1 stays cordoned")
         assert "webhook" in error.todo[0]
         assert error.todo[1:] == (
-            "then continue: invoke remove-node worker-1",
+            "then continue: kubedrill remove-node worker-1",
             "or let lab-worker-1 take pods again: kubectl uncordon lab-worker-1",
         )
 
@@ -134,7 +134,7 @@ cannot delete Pods that declare no controller (use --force to override): shop/al
         error = self.run(Result(1, "", self.BARE), cordoned=False)
         assert error.what == f"lab-worker-1 cannot be drained: {self.BARE.splitlines()[2]}"
         assert error.evidence == ("lab-worker-1 was not cordoned",)
-        assert error.todo == ("then continue: invoke remove-node worker-1",)
+        assert error.todo == ("then continue: kubedrill remove-node worker-1",)
 
 
 def test_pods_that_no_budget_protects() -> None:
@@ -174,5 +174,7 @@ def test_a_drain_waits_for_a_pod_that_stops_slowly() -> None:
     first = provider.create_node(
         "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image")
     )
-    drain.drain(first, "lab-worker-1", [], within=120, retry_command="invoke remove-node worker-1")
+    drain.drain(
+        first, "lab-worker-1", [], within=120, retry_command="kubedrill remove-node worker-1"
+    )
     assert limits == ["--timeout=520s"]

@@ -134,7 +134,7 @@ class TestOrder:
 
     def test_a_cluster_that_lacks_nodes_is_not_started(self, world: World) -> None:
         world.provider.node("lab-worker-2").remove()
-        with pytest.raises(NotFound, match=r"5 of 6 nodes.*(\n.*)*invoke up --name lab"):
+        with pytest.raises(NotFound, match=r"5 of 6 nodes.*(\n.*)*kubedrill up --name lab"):
             lifecycle.start(world.cluster, Console())
 
 
@@ -302,7 +302,7 @@ class TestTasks:
         operations.start(Console(), "lab")
         said = capsys.readouterr().out
         for text in (
-            "lab is stopped; start it with: invoke start",
+            "lab is stopped; start it with: kubedrill start",
             "already stopped",
             "up again",
             "already running",
@@ -321,7 +321,7 @@ class TestTasks:
         operations.stop(Console(), "lab")
         for task in (operations.pause, operations.resume):
             with pytest.raises(
-                KubedrillError, match=r"the cluster lab is stopped(\n.*)*invoke start --name lab"
+                KubedrillError, match=r"the cluster lab is stopped(\n.*)*kubedrill start --name lab"
             ):
                 task(Console(), "lab")
         assert world.states() == {"stopped"}
@@ -425,14 +425,14 @@ class TestTasks:
             lambda: operations.run_registry(Console(), "lab", "", ""),
             lambda: inspect.addons(Console(), "lab", remove=False),
         ):
-            with pytest.raises(KubedrillError, match=f"invoke {back} --name lab"):
+            with pytest.raises(KubedrillError, match=f"kubedrill {back} --name lab"):
                 task()
 
     @pytest.mark.parametrize(
         ("off", "states", "told"),
         [
-            (operations.stop, {"stopped"}, "stopped (run: invoke start --name lab)"),
-            (operations.pause, {"paused"}, "paused (run: invoke resume --name lab)"),
+            (operations.stop, {"stopped"}, "stopped (run: kubedrill start --name lab)"),
+            (operations.pause, {"paused"}, "paused (run: kubedrill resume --name lab)"),
         ],
     )
     def test_status(
@@ -454,7 +454,7 @@ class TestTasks:
         world.provider.node("lab-load-balancer").stop()
         assert (
             status.cluster_status(world.cluster).api
-            == "lab-load-balancer is stopped (run: invoke start --name lab)"
+            == "lab-load-balancer is stopped (run: kubedrill start --name lab)"
         )
         world.provider.node("lab-load-balancer").start()
         assert status.cluster_status(world.cluster).healthy

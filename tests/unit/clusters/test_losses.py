@@ -116,7 +116,7 @@ class TestNoMajority:
         said = str(caught.value)
         for key in lost:
             assert f"lab-{key} is gone; its disk is left: disk of lab-{key}" in said
-        assert "invoke down --name lab" in said
+        assert "kubedrill down --name lab" in said
         assert world.contexts() == ["lab"]
 
     def test_a_network_that_is_gone(self, world: World) -> None:
@@ -143,7 +143,9 @@ class TestNoMajority:
         )
         world.breaks("sh -c crictl exec")
         node = {"lab-control-plane-1": world.provider.node("lab-control-plane-1")}
-        with pytest.raises(KubedrillError, match="invoke remove-node control-plane-2 --name lab"):
+        with pytest.raises(
+            KubedrillError, match="kubedrill remove-node control-plane-2 --name lab"
+        ):
             losses.require_quorum(world.provider, two, node, clock=world.clock)
         world.mended()
         losses.require_quorum(world.provider, two, node)
@@ -231,7 +233,7 @@ class TestEnd:
             world.up()
         assert caught.value.todo == (
             "remove the lock",
-            "then: invoke kubeconfig --merge --name lab",
+            "then: kubedrill kubeconfig --merge --name lab",
         )
         assert READY_MARKER_FILE in world.provider.node("lab-control-plane-1").disk
 

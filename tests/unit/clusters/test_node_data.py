@@ -102,7 +102,7 @@ class TestRemoveNode:
             world.remove(LAST)
         assert named in caught.value.evidence[0]
         assert caught.value.todo[-1].endswith(
-            "invoke remove-node worker-2 --name lab --delete-data"
+            "kubedrill remove-node worker-2 --name lab --delete-data"
         )
         assert world.order("kubectl drain", "kubectl delete") == []
         assert node.text(file) == "orders"
@@ -196,7 +196,7 @@ class TestRemoveNode:
         world.up()
         store(world, [volume("pv-1", LAST), pod("shop/db", LAST, ON_NODE)], FILE)
         world.provider.lose(LAST)
-        with pytest.raises(DataInTheWay, match="invoke up --name lab") as caught:
+        with pytest.raises(DataInTheWay, match="kubedrill up --name lab") as caught:
             world.remove(LAST)
         assert [line.split()[0] for line in caught.value.evidence] == [
             "PersistentVolume",
@@ -236,7 +236,7 @@ class TestUp:
         world.up()
         store(world, [volume("pv-1", LAST)], FILE)
         del world.provider.node(LAST).disk[JOINED_MARKER_FILE]
-        with pytest.raises(DataInTheWay, match="invoke up --name lab --delete-data"):
+        with pytest.raises(DataInTheWay, match="kubedrill up --name lab --delete-data"):
             world.up()
         assert world.provider.node(LAST).text(FILE) == "orders"
         up.up(world.place, world.there.spec, Console(), delete_data=True)
@@ -295,7 +295,7 @@ class TestDrills:
         world.provider.save("lab", "before")
         store(world, [], FILE)
         monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: world.place)
-        with pytest.raises(DataInTheWay, match="invoke restore before --name lab"):
+        with pytest.raises(DataInTheWay, match="kubedrill restore before --name lab"):
             cluster_undo("lab", Console())(PutBack("before"))
         assert world.provider.node(LAST).text(FILE) == "orders"
 
@@ -357,4 +357,4 @@ class TestLoadedImages:
 
     def test_a_failed_copy_says_how_to_load_it(self, world: World, capsys: Capture) -> None:
         self.add(world, Result(1, "", "no space"))
-        assert "invoke load docker.io/library/shop:1\n" in capsys.readouterr().out
+        assert "kubedrill load docker.io/library/shop:1\n" in capsys.readouterr().out

@@ -136,7 +136,7 @@ class TestUpgrade:
     ) -> None:
         official = replace(made(make, 1, 1).there, parts=OFFICIAL)
         with pytest.raises(KubedrillError, match="runs the official images"):
-            upgrade_parts.require_official_images(official, built(CONDA), "invoke upgrade")
+            upgrade_parts.require_official_images(official, built(CONDA), "kubedrill upgrade")
 
     def test_the_list_follows_what_kubeadm_replaces(self) -> None:
         new = built(tuple(replace(part, version="new") for part in OFFICIAL))

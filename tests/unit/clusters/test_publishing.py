@@ -110,7 +110,7 @@ class TestUp:
         world.provider.before_create = lambda _: lock.touch()
         with pytest.raises(KubedrillError, match=r"lab is up, but .*locked") as caught:
             world.up()
-        assert caught.value.todo[-1] == "then: invoke kubeconfig --merge --name lab"
+        assert caught.value.todo[-1] == "then: kubedrill kubeconfig --merge --name lab"
         assert len(world.provider.names()) == 3
 
     def test_a_failed_one_gives_the_context_back(
@@ -165,7 +165,7 @@ class TestDown:
             KubedrillError, match="nodes of lab are removed, but not its kubeconfig entry"
         ) as caught:
             down.down(world.provider, "lab", world.console)
-        assert caught.value.todo[-1] == "then: invoke down --name lab"
+        assert caught.value.todo[-1] == "then: kubedrill down --name lab"
         assert world.provider.clusters() == []
         lock.unlink()
         assert down.down(world.provider, "lab", world.console) is True, "the entry was left"
@@ -224,7 +224,7 @@ class TestRestore:
             checkpoints.restore(
                 world.provider, "lab", "clean", world.console, environment=world.environment
             )
-        assert "to finish: invoke start\n" in capsys.readouterr().out
+        assert "to finish: kubedrill start\n" in capsys.readouterr().out
 
     def test_a_locked_kubeconfig_stops_no_cluster(
         self, world: World, config: Path, lock: Path, capsys: pytest.CaptureFixture[str]

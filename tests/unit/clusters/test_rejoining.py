@@ -136,7 +136,7 @@ class TestReset:
         reset(world, "worker-1")
         with pytest.raises(Hopeless, match="`kubeadm reset` ran on lab-worker-1") as caught:
             lifecycle.start_and_wait(there, Console(), within=0.05)
-        assert caught.value.todo == ("repair the cluster: invoke up --name lab",)
+        assert caught.value.todo == ("repair the cluster: kubedrill up --name lab",)
 
 
 class TestDeleted:
@@ -196,12 +196,12 @@ class TestStatus:
     def test_a_reset_while_the_api_says_ready(self, world: World, capsys: Capture) -> None:
         self.says(world, "lab-worker-1", node_checks.RESET)
         assert status_command.status(Console(), "lab", as_json=False) == 1
-        assert "ran on lab-worker-1\nrepair the cluster: invoke up" in capsys.readouterr().out
+        assert "ran on lab-worker-1\nrepair the cluster: kubedrill up" in capsys.readouterr().out
 
     def test_a_deleted_node(self, world: World, capsys: Capture) -> None:
         world.kubernetes.registered.remove("lab-worker-1")
         assert status_command.status(Console(), "lab", as_json=False) == 1
-        assert "has no Node object\nrepair the cluster: invoke up" in capsys.readouterr().out
+        assert "has no Node object\nrepair the cluster: kubedrill up" in capsys.readouterr().out
 
     def test_a_dead_member(self, world: World, capsys: Capture) -> None:
         self.says(world, "lab-control-plane-2", node_checks.NO_ETCD)

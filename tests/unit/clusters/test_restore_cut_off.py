@@ -25,7 +25,7 @@ from kubedrill.scenario.pool import Pool
 from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
-AGAIN = "invoke restore clean --name lab"
+AGAIN = "kubedrill restore clean --name lab"
 
 
 class Killed(BaseException):
@@ -73,7 +73,7 @@ class TestHalf:
     )
     def test_tasks_name_what_goes_on_with_it(self, half: World, task: Any) -> None:
         half.provider.events.clear()
-        with pytest.raises(KubedrillError, match=f"{AGAIN}(.|\n)*invoke down --name lab"):
+        with pytest.raises(KubedrillError, match=f"{AGAIN}(.|\n)*kubedrill down --name lab"):
             task()
         assert half.provider.events == []
 

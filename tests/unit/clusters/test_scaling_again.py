@@ -94,7 +94,7 @@ class TestRemove:
                 world.remove("control-plane-2")
         with pytest.raises(KubedrillError, match="unfinished removal") as caught:
             world.add()
-        assert caught.value.todo == ("continue: invoke remove-node control-plane-2 --name lab",)
+        assert caught.value.todo == ("continue: kubedrill remove-node control-plane-2 --name lab",)
         assert world.remove("control-plane-2").spec.control_planes == 1
         assert "removing" not in world.metadata()
 
@@ -122,7 +122,7 @@ class TestRemove:
 
 
 class TestUp:
-    """The command, as errors advise it: `invoke up --name lab`."""
+    """The command, as errors advise it: `kubedrill up --name lab`."""
 
     @pytest.fixture
     def up(self, world: World, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:

@@ -23,11 +23,11 @@ class TestRefused:
     @pytest.mark.parametrize(
         ("settings", "node", "why"),
         [
-            ({"workers": 3}, "worker-1", "invoke remove-node worker-3"),
-            ({"workers": 3}, "lab-worker-2", "invoke remove-node worker-3"),
+            ({"workers": 3}, "worker-1", "kubedrill remove-node worker-3"),
+            ({"workers": 3}, "lab-worker-2", "kubedrill remove-node worker-3"),
             ({"workers": 1}, "worker-1", "the last worker"),
             ({}, "control-plane-1", "the only control plane"),
-            ({"control_planes": 3}, "control-plane-1", "invoke remove-node control-plane-3"),
+            ({"control_planes": 3}, "control-plane-1", "kubedrill remove-node control-plane-3"),
             ({"control_planes": 3}, "load-balancer", "goes with the second control plane"),
         ],
     )
@@ -120,7 +120,7 @@ class TestSettings:
         world.up(**{"workers": 1, **settings})
         before = world.metadata()
         with pytest.raises(
-            InvalidSpec, match=rf"leave no room for another(.|\n)*{why}(.|\n)*invoke up --config"
+            InvalidSpec, match=rf"leave no room for another(.|\n)*{why}(.|\n)*kubedrill up --config"
         ):
             world.add(control_plane=control_plane)
         assert world.provider.events == []

@@ -118,7 +118,7 @@ def test_some_are_not_as_where_kwok_is_dead(world: World, silent: int) -> None:
     assert not found.healthy
     assert found.hollow_ready == 1000 - silent
     assert (
-        f"{1000 - silent} of 1000 are Ready; to restart kwok, run the same `invoke up` again"
+        f"{1000 - silent} of 1000 are Ready; to restart kwok, run the same `kubedrill up` again"
         in found.summary
     )
 
@@ -169,7 +169,9 @@ def test_hollow_nodes_that_nobody_was_asked_for_are_not_said_to_be_away() -> Non
     away = status.ClusterStatus("lab", "v1.37.2", "https://x", "lab is stopped", False, (), 100)
     assert away.hollow_summary == "hollow nodes: 100, state unknown"
     answers = status.ClusterStatus("lab", "v1.37.2", "https://x", status.ANSWERS, False, (), 100, 3)
-    assert "3 of 100 are Ready; to restart kwok, run the same `invoke up`" in answers.hollow_summary
+    assert (
+        "3 of 100 are Ready; to restart kwok, run the same `kubedrill up`" in answers.hollow_summary
+    )
 
 
 def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
@@ -212,7 +214,7 @@ def test_a_stopped_cluster_gets_one_advice(world: World, capsys: Capture) -> Non
     world.provider.node("lab-control-plane-1").stop()
     status_command.status(Console(), "lab", as_json=False)
     printed = capsys.readouterr().out
-    assert "(run: invoke start)" in printed
+    assert "(run: kubedrill start)" in printed
     assert "repair" not in printed
     status_command.status(Console(), "lab", as_json=True)
     assert "advice" not in capsys.readouterr().out
@@ -223,7 +225,7 @@ def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> 
         "shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ()
     )
     status_command._print_status(Console(), seen, [])
-    assert capsys.readouterr().out.endswith("repair it: invoke up --name shop\n")
+    assert capsys.readouterr().out.endswith("repair it: kubedrill up --name shop\n")
 
 
 def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are() -> None:

@@ -181,7 +181,7 @@ def test_without_the_api_disks_are_searched(cluster) -> None:
     cluster.node(PLANE).objects = None
     cluster.worker.paths.append(FILE)
     assert user_data.stored(cluster) == [f"{WORKER}: volume: /var/local-path/pv"]
-    with pytest.raises(NoSurvey, match="invoke status") as refused:
+    with pytest.raises(NoSurvey, match="kubedrill status") as refused:
         Survey.read(cluster.nodes)
     assert list(refused.value.evidence) == [f"{PLANE}: connection refused"]
 
@@ -213,7 +213,7 @@ def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
 
 
 @pytest.mark.parametrize(
-    ("status", "first"), [("running", "invoke exec"), ("stopped", "invoke start")]
+    ("status", "first"), [("running", "kubedrill exec"), ("stopped", "kubedrill start")]
 )
 def test_a_copy_needs_a_running_node(status: str, first: str) -> None:
     assert first in node_data.suggest_backup("lab", Node(WORKER, status=status))[0]

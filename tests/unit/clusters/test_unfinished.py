@@ -31,10 +31,10 @@ COMMANDS: dict[str, Callable[[], object]] = {
 }
 
 # Each task with the key under which it is stored, and the command that continues it.
-RESTORE = ("restoring", "clean", "invoke restore clean --name lab")
-UPGRADING = ("upgrading", "1.37", "invoke upgrade --to 1.37 --name lab")
-REMOVING = ("removing", "control-plane-3", "invoke remove-node control-plane-3 --name lab")
-ADDING = ("adding", "worker-2", "invoke add-node --name lab")
+RESTORE = ("restoring", "clean", "kubedrill restore clean --name lab")
+UPGRADING = ("upgrading", "1.37", "kubedrill upgrade --to 1.37 --name lab")
+REMOVING = ("removing", "control-plane-3", "kubedrill remove-node control-plane-3 --name lab")
+ADDING = ("adding", "worker-2", "kubedrill add-node --name lab")
 
 
 def begun(world: whole_world.World, task: tuple[str, str, str]) -> None:
@@ -105,7 +105,7 @@ def test_up_of_a_half_upgraded_cluster_says_so(
     small.provider.change("lab", {**small.metadata(), "upgrading": "1.38"})
     up.up(small.place, small.there.spec, Console())
     assert (
-        "lab has an unfinished upgrade to Kubernetes 1.38 (continue: invoke upgrade"
+        "lab has an unfinished upgrade to Kubernetes 1.38 (continue: kubedrill upgrade"
         in capsys.readouterr().out
     )
     small.provider.node("lab-worker-1").remove()
@@ -128,7 +128,7 @@ def test_a_load_balancer_that_is_half_built(
     assert "unfinished addition of control-plane-2" in status.cluster_status(there).kubernetes
     with pytest.raises(KubedrillError, match="unfinished addition") as caught:
         up.up(small.place, there.spec, Console())
-    assert caught.value.todo == ("continue: invoke add-node --name lab",)
+    assert caught.value.todo == ("continue: kubedrill add-node --name lab",)
     grown = small.add()
     assert (grown.spec.control_planes, grown.spec.workers) == (2, 1)
     assert grown.unfinished == small.there.unfinished == {}

@@ -235,7 +235,7 @@ class TestUp:
             node.stop()
         world.provider.save("lab", "clean")
         world.provider.node("lab-control-plane-1").remove()
-        with pytest.raises(KubedrillError, match="invoke restore clean --name lab"):
+        with pytest.raises(KubedrillError, match="kubedrill restore clean --name lab"):
             world.up()
         assert world.provider.names() == ["lab-worker-1", "lab-worker-2"]
 
@@ -247,7 +247,7 @@ class TestUp:
             world.up(ClusterSpec(workers=3, proxy_mode="nftables"))
         assert "workers: 2 now, 3 requested" in caught.value.evidence
         assert len(caught.value.evidence) == 2
-        assert "invoke add-node --name lab" in caught.value.todo[0]
+        assert "kubedrill add-node --name lab" in caught.value.todo[0]
         assert world.provider.events == []
         assert world.provider.names() == ["lab-control-plane-1", "lab-worker-1", "lab-worker-2"]
         assert (world.folder / "kubeconfig").read_text() == before

@@ -38,11 +38,23 @@ def test_the_next_minor_is_aimed_at(there: str, to: str, minor: str) -> None:
 @pytest.mark.parametrize(
     ("there", "to", "why"),
     [
-        ("v1.36.5", "1.38", r"more than one minor version(.|\n)*first: invoke upgrade --to 1.37"),
-        ("v1.35.1", "1.37", r"more than one minor version(.|\n)*first: invoke upgrade --to 1.36"),
+        (
+            "v1.36.5",
+            "1.38",
+            r"more than one minor version(.|\n)*first: kubedrill upgrade --to 1.37",
+        ),
+        (
+            "v1.35.1",
+            "1.37",
+            r"more than one minor version(.|\n)*first: kubedrill upgrade --to 1.36",
+        ),
         ("v1.37.2", "1.36", "cannot downgrade from Kubernetes v1.37.2 to 1.36"),
         ("v1.34.3", "1.34.0", "cannot downgrade"),
-        ("v1.34.3", "1.36.0", r"more than one minor version(.|\n)*first: invoke upgrade --to 1.35"),
+        (
+            "v1.34.3",
+            "1.36.0",
+            r"more than one minor version(.|\n)*first: kubedrill upgrade --to 1.35",
+        ),
         ("v1.36.5", "next", r"not a Kubernetes version(.|\n)*nothing was changed"),
     ],
 )
@@ -77,7 +89,7 @@ class TestRefused:
         [
             ("", "1.38", "more than one minor version"),
             ("", "1.35", "cannot downgrade"),
-            ("stopped", NEW, "invoke start"),
+            ("stopped", NEW, "kubedrill start"),
             ("unready", NEW, "not ready for an upgrade"),
             ("bare", NEW, "a-bare-pod"),
             ("gate", NEW, r"refuses feature gates that lab sets: Gone; nothing was changed"),
@@ -349,7 +361,7 @@ class TestBudgets:
             "shop/shop-1: shop/shop needs 1 healthy pods, and has 1 of 2",
             "lab-worker-1 stays cordoned",
         )
-        assert f"invoke upgrade --to {NEW} --name lab" in "".join(caught.value.todo)
+        assert f"kubedrill upgrade --to {NEW} --name lab" in "".join(caught.value.todo)
         status.update(disruptionsAllowed=1, currentHealthy=2)
         assert world.run().spec.kubernetes == NEW
         assert world.closed == set()

@@ -107,8 +107,9 @@ class TestCutOff:
         assert "still runs in lab-worker-1; nothing was changed" in caught.value.what
         assert caught.value.evidence == ("last seen: 412 kubeadm upgrade apply --yes",)
         assert caught.value.todo == (
-            "wait until it ends, or end it: invoke exec lab-worker-1 'pkill -x kubeadm' --name lab",
-            f"then continue: invoke upgrade --to {upgrade_world.AFTER[1:]} --name lab",
+            "wait until it ends, or end it: "
+            "kubedrill exec lab-worker-1 'pkill -x kubeadm' --name lab",
+            f"then continue: kubedrill upgrade --to {upgrade_world.AFTER[1:]} --name lab",
         )
         assert [event for event in world.provider.events if event[0] in ("write", "send")] == []
         assert world.order("kubeadm upgrade", "kubectl") == []
@@ -135,7 +136,9 @@ class TestCutOff:
         monkeypatch.setattr(world, "nodes", look)
         assert world.run().spec.kubernetes == NEW
 
-    @pytest.mark.parametrize(("half", "way"), [(False, "invoke up"), (True, "invoke restore NAME")])
+    @pytest.mark.parametrize(
+        ("half", "way"), [(False, "kubedrill up"), (True, "kubedrill restore NAME")]
+    )
     def test_a_lost_node_leaves_a_way_out(self, make: type[World], half: bool, way: str) -> None:
         world = made(make, 1, 2)
         if half:
@@ -151,12 +154,12 @@ class TestCutOff:
         seen = status.cluster_status(world.there)
         assert not seen.healthy
         assert (
-            f"on its way to {NEW} (continue: invoke upgrade --to {NEW} --name lab)"
+            f"on its way to {NEW} (continue: kubedrill upgrade --to {NEW} --name lab)"
             in seen.kubernetes
         )
-        with pytest.raises(KubedrillError, match="invoke upgrade --to"):
+        with pytest.raises(KubedrillError, match="kubedrill upgrade --to"):
             scaling.add(world.place, world.there, Console())
-        with pytest.raises(KubedrillError, match="invoke upgrade --to"):
+        with pytest.raises(KubedrillError, match="kubedrill upgrade --to"):
             scaling.remove(world.provider, world.there, "lab-worker-2", Console())
-        with pytest.raises(KubedrillError, match="invoke upgrade --to"):
+        with pytest.raises(KubedrillError, match="kubedrill upgrade --to"):
             world.run(OLD)

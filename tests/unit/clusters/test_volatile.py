@@ -87,7 +87,7 @@ def test_a_checkpoint_refuses_to_lose_files_in_memory(world: World) -> None:
     with pytest.raises(DataInTheWay) as caught:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
     assert "volume cache of pod shop/db" in str(caught.value)
-    assert caught.value.todo[-1].endswith("invoke checkpoint clean --name lab --delete-data")
+    assert caught.value.todo[-1].endswith("kubedrill checkpoint clean --name lab --delete-data")
     assert {node.state() for node in world.nodes} == {"running"}
     assert not checkpoints.listed(world.provider, "lab")
 

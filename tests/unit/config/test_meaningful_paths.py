@@ -56,9 +56,9 @@ def test_volumes_go_to_the_hosts_directory(
     [
         (k3d("/my app:k3s-manifests-custom"), "kubectl apply -f '/my app'"),
         (k3d("/a.yaml:/var/lib/rancher/k3s/server/manifests/a.yaml"), "kubectl apply -f /a.yaml"),
-        (k3d("/r.yaml:k3s-registry-config"), "invoke registry"),
+        (k3d("/r.yaml:k3s-registry-config"), "kubedrill registry"),
         (k3d("/c:k3s-containerd-tmpl"), "containerd has kubedrill's configuration"),
-        (k3d("/i:/var/lib/rancher/k3s/agent/images"), "invoke load"),
+        (k3d("/i:/var/lib/rancher/k3s/agent/images"), "kubedrill load"),
         (k3d("named:/data"), "Docker's volumes cannot be mounted"),
         (k3d("named:k3s-storage"), f"unless a directory is mounted at {VOLUMES}"),
         (kind("/var/lib/containerd"), "containerd's images"),
@@ -79,7 +79,7 @@ def test_what_is_left_out(tmp_path: Path, content: dict[str, object], advice: st
 @pytest.mark.parametrize(
     ("target", "line"),
     [
-        ("/var/lib/rancher/k3s", "`invoke down` deletes"),
+        ("/var/lib/rancher/k3s", "`kubedrill down` deletes"),
         ("/etc/rancher/x", "no meaning"),
         ("/tmp", ""),
     ],

@@ -112,11 +112,11 @@ def test_a_language_that_there_is_not() -> None:
 @pytest.mark.parametrize(
     ("command", "moved"),
     [
-        ("invoke up --show-commands", "invoke up --name c --show-commands"),
-        ('invoke exec worker-1 "ls"', 'invoke exec --name c worker-1 "ls"'),
-        ("invoke down --name ha", "invoke down --name ha"),
-        ("invoke scenario hello", "invoke scenario hello"),
-        ("invoke doctor", "invoke doctor"),
+        ("kubedrill up --show-commands", "kubedrill up --name c --show-commands"),
+        ('kubedrill exec worker-1 "ls"', 'kubedrill exec --name c worker-1 "ls"'),
+        ("kubedrill down --name ha", "kubedrill down --name ha"),
+        ("kubedrill scenario hello", "kubedrill scenario hello"),
+        ("kubedrill doctor", "kubedrill doctor"),
         ("invoke upside", "invoke upside"),
     ],
 )

@@ -65,7 +65,7 @@ def test_what_to_do_names_the_program_that_was_called(
     server: Server, hub: Hub, monkeypatch: pytest.MonkeyPatch, called: str, name: str
 ) -> None:
     monkeypatch.setenv(program_name.VARIABLE, called)
-    hub.publish("drill", {"reason": "refused\n  -> run: invoke heal"})
+    hub.publish("drill", {"reason": "refused\n  -> run: kubedrill heal"})
     assert f"<code>{name} scenario NAME</code>" in ask(server, "GET", "/").read().decode()
     script = ask(server, "GET", "/page.js").read().decode()
     assert f"Undo it with: {name} heal" in script

@@ -258,13 +258,13 @@ class TestEngine:
     ) -> None:
         def refuse() -> int:
             raise MissingPrerequisite(
-                "it was not started by `invoke setup`", evidence=["systemd did"]
+                "it was not started by `kubedrill setup`", evidence=["systemd did"]
             )
 
         monkeypatch.setattr(dockerd, "find_own_docker", refuse)
         assert (
             drill.find_reason_to_spare_docker(lab.cluster)
-            == "it was not started by `invoke setup`; systemd did"
+            == "it was not started by `kubedrill setup`; systemd did"
         )
         with pytest.raises(Inconclusive, match="systemd did"):
             drill.run(lab, docker=True)

@@ -281,7 +281,7 @@ def test_with_two_control_planes_the_lanes_go_through_the_balancer(
 def test_where_nothing_can_be_added_it_says_nothing(drill: ModuleType, make: Make) -> None:
     world = make(control_planes=3, workers=3)
     with pytest.raises(
-        Inconclusive, match=r"3\+3; on another cluster: invoke scenario scale --fresh"
+        Inconclusive, match=r"3\+3; on another cluster: kubedrill scenario scale --fresh"
     ):
         drill.scale.body(world)
     assert world.steps == []

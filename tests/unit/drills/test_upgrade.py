@@ -81,7 +81,7 @@ def test_it_goes_back_from_half_a_checkpoint(drill: ModuleType, told: Told) -> N
 
 def test_a_way_back_that_fails_is_left_for_heal(drill: ModuleType, told: Told) -> None:
     told.cannot = "put back"
-    with pytest.raises(HealFailed, match="invoke heal"):
+    with pytest.raises(HealFailed, match="kubedrill heal"):
         drill.upgrade.body(told.world.lab)
     assert [entry.whole for entry in told.world.journal.read()[0]] == WAY
 
@@ -94,8 +94,8 @@ def test_a_checkpoint_that_is_there_is_nobody_s_to_remove(
     )
     with pytest.raises(Inconclusive) as caught:
         drill.upgrade.body(told.world.lab)
-    assert "invoke restore before-upgrade --name lab" in str(caught.value)
-    assert "invoke checkpoint --remove before-upgrade --name lab" in str(caught.value)
+    assert "kubedrill restore before-upgrade --name lab" in str(caught.value)
+    assert "kubedrill checkpoint --remove before-upgrade --name lab" in str(caught.value)
     assert told.did == []
     assert told.world.journal.is_empty()
 

@@ -25,7 +25,7 @@ world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 
 
 class TestKilled:
-    """kill -9 at every point; then `invoke heal`."""
+    """kill -9 at every point; then `kubedrill heal`."""
 
     @pytest.mark.parametrize("point", range(5))
     def test_while_it_heals(self, world: World, point: int) -> None:

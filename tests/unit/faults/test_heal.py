@@ -41,7 +41,7 @@ class TestHeal:
             world.fails("while iptables", "worker-2")
         assert caught.value.during is None
         assert "gave up after" in str(caught.value)
-        assert "invoke heal" in str(caught.value)
+        assert "kubedrill heal" in str(caught.value)
         assert not world.journal.is_empty()
         world.mended()
         assert len(heal(world.cluster, world.journal)) == 1
@@ -201,7 +201,7 @@ class TestCommand:
         monkeypatch: pytest.MonkeyPatch,
         name: str,
     ) -> None:
-        """By `invoke setup`, as heal and status say; what is to be undone is kept until then."""
+        """By `kubedrill setup`, as heal and status say; what is to be undone is kept until then."""
         with inject(StopDocker(("worker-1", "worker-2")), place.cluster, place.journal):
             place.provider.node("lab-worker-1").kill()
         place.later()
@@ -215,7 +215,7 @@ class TestCommand:
             ):
                 with pytest.raises(DaemonUnavailable) as caught:
                     work()
-                assert "run: invoke setup" in caught.value.todo
+                assert "run: kubedrill setup" in caught.value.todo
         assert not place.journal.is_empty()
         drills.heal(Console(), name)
         assert place.provider.node("lab-worker-1").state() == "running"

@@ -195,7 +195,7 @@ class TestRefused:
             pass
         with pytest.raises(FaultRefused, match="killed run") as caught:
             inject(KillNode("worker-1"), world.cluster, world.later()).__enter__()
-        assert "invoke heal" in str(caught.value)
+        assert "kubedrill heal" in str(caught.value)
         assert "kill the node worker-2" in str(caught.value)
 
     def test_a_cluster_that_another_run_breaks(self, world: World) -> None:

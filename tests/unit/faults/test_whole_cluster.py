@@ -1,5 +1,5 @@
 """The way back of a cluster that was changed as a whole: on disk before, gone afterwards,
-and gone by `invoke heal`.
+and gone by `kubedrill heal`.
 """
 
 from __future__ import annotations
@@ -241,7 +241,7 @@ class TestBlock:
 
         notes, mine = Journal.of("lab"), ValueError("what the drill saw")
         with (
-            pytest.raises(HealFailed, match=r"Docker is gone(.|\n)*invoke heal") as caught,
+            pytest.raises(HealFailed, match=r"Docker is gone(.|\n)*kubedrill heal") as caught,
             going_back(ShrinkBack(1, 1), notes, back),
         ):
             raise mine
@@ -251,7 +251,7 @@ class TestBlock:
     def test_what_a_killed_run_left_is_refused(self, world: World) -> None:
         notes = world.killed(ShrinkBack(1, 1))
         block = going_back(PutBack("before"), notes, lambda: pytest.fail("it goes back"))
-        with pytest.raises(FaultRefused, match=r"beyond 1\+1(.|\n)*invoke heal"):
+        with pytest.raises(FaultRefused, match=r"beyond 1\+1(.|\n)*kubedrill heal"):
             block.__enter__()
         assert len(notes.read()[0]) == 1
 
@@ -296,14 +296,14 @@ class TestHeal:
 
     def test_whoever_has_nodes_alone_says_who_can(self, world: World) -> None:
         notes = self.grown(world)
-        with pytest.raises(HealFailed, match="only `invoke heal` can undo"):
+        with pytest.raises(HealFailed, match="only `kubedrill heal` can undo"):
             heal(world.there, notes)
         assert not notes.is_empty()
 
     def test_until_then_nobody_removes_the_checkpoint(self, world: World) -> None:
         keep(world)
         world.killed(PutBack("before"))
-        with pytest.raises(KubedrillError, match="invoke heal --name lab"):
+        with pytest.raises(KubedrillError, match="kubedrill heal --name lab"):
             operations.checkpoint(Console(), None, "lab", listing=False, remove="before")
         assert [one.name for one in checkpoints.listed(world.provider, "lab")] == ["before"]
 

@@ -219,7 +219,7 @@ def test_where_the_engine_is_silent_the_table_says_so(
     monkeypatch.setattr(doctor.go_toolchain, "find_installed", lambda: ())
     monkeypatch.setattr(official_packages, "unreachable", lambda: ())
     assert machine_commands.doctor(Console(), None, None, None, as_json=False) == 1
-    assert "run: invoke setup" in capsys.readouterr().out
+    assert "run: kubedrill setup" in capsys.readouterr().out
 
 
 def test_an_engine_elsewhere_is_started_there(

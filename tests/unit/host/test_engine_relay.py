@@ -86,7 +86,7 @@ def test_tls(
 def test_much_at_once_in_both_directions_and_an_answer_after_the_end(
     certificates: Path, encrypted: bool
 ) -> None:
-    """As `cat FILE | invoke exec NODE cat` does."""
+    """As `cat FILE | kubedrill exec NODE cat` does."""
     text = b"0123456789abcdef" * 200_000
     with socket.create_server(("127.0.0.1", 0)) as listening:
 

@@ -62,7 +62,7 @@ def test_the_newest_is_fetched_once_and_fetches_the_required_release(channel: Ch
     assert go_toolchain.is_at_hand()
     assert go_toolchain.go_command() == (argv, environment)
     assert len(channel.asked) == 2
-    assert Path(argv[0]).parents[1].name in go_release.names(), "so `invoke prune` keeps it"
+    assert Path(argv[0]).parents[1].name in go_release.names(), "so `kubedrill prune` keeps it"
 
 
 def test_a_release_that_is_new_enough_fetches_no_older_one(channel: Channel) -> None:

@@ -230,7 +230,7 @@ def test_the_waits_of_its_containers_are_measured(group: str, tmp_path: Path) ->
 @pytest.mark.usefixtures("server")
 def test_it_has_no_daemon_to_stop() -> None:
     with pytest.raises(
-        MissingPrerequisite, match="no daemon to stop; run: invoke scenario cold-restart"
+        MissingPrerequisite, match="no daemon to stop; run: kubedrill scenario cold-restart"
     ):
         dockerd.find_own_docker()
 

@@ -251,7 +251,7 @@ class TestLibvirtd:
     def test_who_asks_for_vms_is_told_what_to_do(self) -> None:
         with pytest.raises(DaemonUnavailable, match="libvirt does not respond") as caught:
             libvirtd.check(lambda *_, **__: Result(1, "", ""))
-        assert "invoke setup --provider vagrant" in caught.value.todo[0]
+        assert "kubedrill setup --provider vagrant" in caught.value.todo[0]
 
 
 class TestStoreDisk:

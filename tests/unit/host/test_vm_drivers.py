@@ -133,7 +133,7 @@ class TestKvm:
         [
             ("vmx responds allows", True, "libvirt's QEMU can"),
             ("vmx responds", False, "let QEMU's user open /dev/kvm"),
-            ("vmx", False, "invoke setup"),
+            ("vmx", False, "kubedrill setup"),
             # libvirt offers every KVM that it can open, even one that boots no kernel.
             ("responds allows", False, "usermod -aG kvm"),
             ("opens responds allows", False, "enable virtualization"),

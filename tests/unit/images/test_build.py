@@ -100,7 +100,7 @@ def test_an_untested_version_of_a_file_gets_the_nearest_but_that_of_a_flag_does_
 
 def test_a_version_that_nobody_has_is_refused(machine: Machine) -> None:
     with pytest.raises(
-        InvalidSpec, match=r"Kubernetes 1\.32 is not available here(.|\n)*invoke build --list"
+        InvalidSpec, match=r"Kubernetes 1\.32 is not available here(.|\n)*kubedrill build --list"
     ):
         machine.ensure("1.32", sites=False)
 
@@ -126,7 +126,9 @@ def test_what_is_built_is_found_without_go_or_a_request(
         [],
         f"the nodes' software comes from {source}: built already",
     )
-    assert before.store.volume in build.wanted(machine.engine, None), "so `invoke prune` keeps it"
+    assert before.store.volume in build.wanted(machine.engine, None), (
+        "so `kubedrill prune` keeps it"
+    )
 
 
 def test_a_store_without_its_node_image_is_not_built(machine: Machine) -> None:
@@ -295,7 +297,7 @@ class TestWithoutGo:
 
 
 class TestTask:
-    """`invoke build`, which CI keeps in a cache: what drills use besides is in it, too."""
+    """`kubedrill build`, which CI keeps in a cache: what drills use besides is in it, too."""
 
     @pytest.fixture
     def built(self, monkeypatch: pytest.MonkeyPatch) -> list[str]:

@@ -19,7 +19,7 @@ from kubedrill.loading import spec_loader
 PINNED = versions.exact("1.37")
 OUT_OF_SUPPORT = (
     "Kubernetes 1.34.3 has been out of support since 2026-10-27; for newer ones, see: "
-    "invoke build --list"
+    "kubedrill build --list"
 )
 
 

@@ -63,7 +63,7 @@ def test_a_failure_leads_to_the_next_way_and_is_not_repeated(
     built = machine.ensure(DEFAULT, sites=True)
     assert way(built) == expected
     assert (machine.ensure(DEFAULT), machine.got) == (built, [])
-    assert built.store.volume in build.wanted(machine.engine, None), "so `invoke prune` keeps it"
+    assert built.store.volume in build.wanted(machine.engine, None), "so `kubedrill prune` keeps it"
 
 
 def test_one_line_names_the_failure_and_its_log(machine: Machine) -> None:
@@ -151,7 +151,7 @@ class TestFirstCluster:
     def test_the_next_up_has_another_source_and_base(self, machine: Machine, source: str) -> None:
         made, advice = up(machine, TimedOut("no API"))
         assert made == USUAL
-        assert advice.endswith("take the next source: invoke up --source conda-forge")
+        assert advice.endswith("take the next source: kubedrill up --source conda-forge")
         assert up(machine, source=source) == (LAST, "")
         assert (up(machine)[0], machine.got) == (LAST, [])
 
@@ -164,8 +164,8 @@ class TestFirstCluster:
 
     def test_the_command_fits_the_cluster(self, machine: Machine) -> None:
         _, advice = up(machine, TimedOut("no API"), keep=True, name="ha", kubernetes="1.37")
-        command = "invoke up --source modules --kubernetes 1.37 --name ha"
-        assert advice.endswith(f": invoke down --name ha && {command}")
+        command = "kubedrill up --source modules --kubernetes 1.37 --name ha"
+        assert advice.endswith(f": kubedrill down --name ha && {command}")
 
     def test_a_build_that_has_worked_is_not_blamed(self, machine: Machine) -> None:
         up(machine)

@@ -226,7 +226,7 @@ def test_each_import_of_a_node_image_gives_the_same_image() -> None:
 
 def test_the_command_for_images_names_the_one_for_saved_builds() -> None:
     file = saved_builds.write(Path("my class.tar"), saved_builds.description())
-    with pytest.raises(InvalidSpec, match=r"invoke build --load 'my class\.tar'"):
+    with pytest.raises(InvalidSpec, match=r"kubedrill build --load 'my class\.tar'"):
         archives.convert_with_digests(file, Path("converted.tar"), "linux/amd64")
 
 

@@ -61,7 +61,7 @@ def test_a_missing_virtualbox_is_not_left_to_setup(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(prerequisites, "program_path", lambda name: None)
     with pytest.raises(MissingPrerequisite, match="VirtualBox is not installed") as refused:
         vagrant_box._require_prerequisites("virtualbox")
-    assert "invoke setup" not in str(refused.value)
+    assert "kubedrill setup" not in str(refused.value)
 
 
 def test_vagrant_is_told_what_it_is() -> None:

@@ -145,7 +145,7 @@ def test_an_engine_that_refuses(engine: Callable[..., Engine], source: None) -> 
 def test_a_reader_that_has_enough_ends_the_command_quietly(
     engine: Callable[..., Engine], source: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As in `invoke exec worker-1 yes | head -1`."""
+    """As in `kubedrill exec worker-1 yes | head -1`."""
 
     def yes(there: socket.socket) -> None:
         while True:

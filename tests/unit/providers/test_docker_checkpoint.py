@@ -195,7 +195,7 @@ def test_one_that_was_pruned_leaves_the_nodes_alone(part: str) -> None:
 def test_the_checkpoint_of_an_unfinished_restore_is_not_removed() -> None:
     engine, checkpoints = kept()
     docker_metadata.change(cast(Docker, engine), "lab", {**BEFORE, RESTORING: "clean"})
-    with pytest.raises(KubedrillError, match="invoke restore clean"):
+    with pytest.raises(KubedrillError, match="kubedrill restore clean"):
         checkpoints.forget("lab", "clean")
     assert [one.name for one in checkpoints.saved("lab")] == ["clean"]
 

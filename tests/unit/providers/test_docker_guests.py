@@ -69,7 +69,7 @@ def test_the_container_with_a_nodes_address_is_named() -> None:
         ('error mounting "/a" to rootfs at "/etc/ssl": not a directory', "a file on a file"),
         ("mkdir /var/lib/docker/x: no space left on device", "make room"),
         ("crun: write to `devices.deny`: Invalid argument", "runc"),
-        ("something new", "invoke doctor"),
+        ("something new", "kubedrill doctor"),
     ],
 )
 def test_each_refusal_has_its_own_advice(said: str, advice: str) -> None:

@@ -58,7 +58,7 @@ def test_a_silent_host_hides_no_lab_and_keeps_no_other_cluster_from_coming_up(
     [
         (
             "Error from server (Forbidden): namespaces is forbidden",
-            "invoke doctor --provider kubernetes",
+            "kubedrill doctor --provider kubernetes",
             [],
         ),
         (

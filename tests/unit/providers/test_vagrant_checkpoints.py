@@ -71,7 +71,7 @@ def test_an_interrupted_restore_keeps_its_checkpoint_and_can_be_repeated(
     with pytest.raises(KubedrillError, match="no space"):
         stopped.put_back("lab", "clean")
     assert stopped.network("lab").metadata[RESTORING] == "clean"
-    with pytest.raises(KubedrillError, match="invoke restore clean"):
+    with pytest.raises(KubedrillError, match="kubedrill restore clean"):
         stopped.forget("lab", "clean")
     world.copying = lambda _: None
     stopped.put_back("lab", "clean")

@@ -100,4 +100,4 @@ def test_without_a_cluster_it_says_where_there_is_one(tmp_path: Path) -> None:
     shutil.copy(paths.repository() / "Vagrantfile", tmp_path / "Vagrantfile")
     result = shell.run(["ruby", str(tmp_path / "Vagrantfile")], check=False)
     assert result.status != 0
-    assert "invoke up --provider vagrant" in result.stderr
+    assert "kubedrill up --provider vagrant" in result.stderr

@@ -128,7 +128,7 @@ def test_the_disk_that_root_made_is_in_the_user_s_cache(
 ) -> None:
     (tmp_path / "volume").mkdir()
     monkeypatch.setattr(facts, "is_root", lambda: False)
-    with pytest.raises(MissingPrerequisite, match=r"invoke build --box --kubernetes v1\.35\.1;"):
+    with pytest.raises(MissingPrerequisite, match=r"kubedrill build --box --kubernetes v1\.35\.1;"):
         disk(tmp_path / "volume")
     monkeypatch.setattr(facts, "is_root", lambda: True)
     made = disk(tmp_path / "volume")

@@ -42,7 +42,7 @@ def test_a_missing_right_stops_only_the_drills_that_need_it() -> None:
     assert found["drain"].found == "you may not create pods/eviction"
     assert (
         found["drain"].follows
-        == "print the permissions for an administrator: invoke doctor --context shop --rbac"
+        == "print the permissions for an administrator: kubedrill doctor --context shop --rbac"
     )
     assert found["hello"].verdict == found["dns"].verdict == "ok"
     assert found["faults by the API"].found == "cordon, taint, change CoreDNS"

@@ -110,10 +110,10 @@ def test_what_to_do_names_the_program_that_was_called(
     monkeypatch.setenv(program_name.VARIABLE, called)
     run, samples = report_demo.failover()
     said = ClusterEvent(2, "Pod/web", "Failed", "failed to invoke webhook")
-    step = Step(1, "fault", "all nodes are started (invoke start)")
+    step = Step(1, "fault", "all nodes are started (kubedrill start)")
     run = replace(
         run,
-        bare_reason="refused: <a>\n  -> run: invoke heal",
+        bare_reason="refused: <a>\n  -> run: kubedrill heal",
         verdict="inconclusive",
         steps=(step,),
         events=(said,),

@@ -267,7 +267,7 @@ class TestCause:
         run, surroundings = web_down_for(4)
         summary = compose.summarize(run, replace(surroundings, history=history))
         assert summary.causes == (f"{cause} (40 × a wrong response)",)
-        assert summary.next_steps[0].command == "invoke checkup --namespace default --name lab"
+        assert summary.next_steps[0].command == "kubedrill checkup --namespace default --name lab"
 
     @pytest.mark.parametrize(
         "history",
@@ -358,7 +358,7 @@ class TestBefore:
         self, tmp_path: Path, broken: str
     ) -> None:
         unnamed = replace(web_down_for(0)[0], drill="drain")
-        run = replace(unnamed, invocation=RunInvocation("invoke scenario drain"))
+        run = replace(unnamed, invocation=RunInvocation("kubedrill scenario drain"))
         other = replace(unnamed, invocation=RunInvocation("other"))
         neighbours = {"1-drain": run, "2-drain": run, "3-drain": other, "9-drain": run}
         for name, neighbour in neighbours.items():

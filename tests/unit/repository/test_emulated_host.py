@@ -1,4 +1,4 @@
-"""The equipment of `invoke test --host`, as far as it needs no emulator."""
+"""The equipment of `kubedrill test --host`, as far as it needs no emulator."""
 
 from __future__ import annotations
 

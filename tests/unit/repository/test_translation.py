@@ -14,11 +14,11 @@ TRANSLATION = paths.repository() / "README.zh-CN.md"
 
 ENGLISH = """# Title
 
-Run `invoke up`, then see.
+Run `kubedrill up`, then see.
 
 ## Tasks
 
-    invoke up --keep    # a comment
+    kubedrill up --keep    # a comment
 
 | task | what |
 |---|---|
@@ -27,11 +27,11 @@ Run `invoke up`, then see.
 """
 CHINESE = """# 标题
 
-运行 `invoke up`，然后看。
+运行 `kubedrill up`，然后看。
 
 ## 任务
 
-    invoke up --keep    # 注释
+    kubedrill up --keep    # 注释
 
 | 任务 | 作用 |
 |---|---|
@@ -66,8 +66,12 @@ def test_a_translation_in_step() -> None:
     [
         ("## 任务\n", "", "heading 2: '## Tasks' is translated by 'nothing'"),
         ("## 任务\n", "### 任务\n", "heading 2: '## Tasks' is translated by '### 任务'"),
-        ("`invoke up`", "`invoke down`", "lacks the command `invoke up`"),
-        ("invoke up --keep    #", "invoke up    #", "lacks the line of code 'invoke up --keep'"),
+        ("`kubedrill up`", "`kubedrill down`", "lacks the command `kubedrill up`"),
+        (
+            "kubedrill up --keep    #",
+            "kubedrill up    #",
+            "lacks the line of code 'kubedrill up --keep'",
+        ),
         ("| `up [--keep]`", "| `up`", "lacks the row of a table '`up [--keep]`'"),
         (
             "| `up [--keep]` | 做 `x`，13.3 秒（2026-11-27） |\n",
@@ -94,5 +98,5 @@ def test_what_is_out_of_step_is_named(old: str, new: str, said: str) -> None:
 
 
 def test_it_says_where() -> None:
-    (problem,) = readmes.missing(ENGLISH, CHINESE.replace("`invoke up`", "`up`"))
+    (problem,) = readmes.missing(ENGLISH, CHINESE.replace("`kubedrill up`", "`up`"))
     assert problem.startswith("section 'Title' (line 1; translated '标题', line 1)")

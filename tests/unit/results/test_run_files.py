@@ -74,7 +74,7 @@ FULL = replace(
         ("db.example:5432",),
     ),
     software=RunSoftware("1.0", (NodePart("runc", "1.2", "official"),), "cilium"),
-    invocation=RunInvocation("invoke scenario drain", ("--name", "lab"), "1-drain", True),
+    invocation=RunInvocation("kubedrill scenario drain", ("--name", "lab"), "1-drain", True),
 )
 
 

@@ -120,7 +120,7 @@ def test_a_lost_quorum_comes_before_the_damage_and_has_its_advice(world: World) 
 def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary: bool) -> None:
     def body(lab: Lab) -> None:
         lab.baseline(0)
-        todo = [ClusterHint("see why: invoke exec a"), "or test it: invoke scenario drain"]
+        todo = [ClusterHint("see why: kubedrill exec a"), "or test it: kubedrill scenario drain"]
         lab.require("etcd runs", False, str(KubedrillError("no", todo=todo)))
         lab.internal.add_requirement(Requirement("no write is lost", "2 lost", False, proven=True))
         with lab.fault(KUBELET):
@@ -133,7 +133,7 @@ def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary
     probe = ProbeInfo("own-web", "shop/web", 0.1, "service", "new")
     run = replace(run, lanes=(probe,), figures=(replace(run_world.FIGURES, lane=probe.name),))
     texts = f"{run.reason} {run.ended} {compose.summarize(run, stored.read(run, directory))}"
-    for command in ("invoke exec", "invoke heal", "invoke checkup"):
+    for command in ("kubedrill exec", "kubedrill heal", "kubedrill checkup"):
         assert (command in texts) != is_temporary, command
-    assert "invoke scenario drain" in texts
+    assert "kubedrill scenario drain" in texts
     assert KubedrillError("later", todo=[ClusterHint("a hint")]).todo

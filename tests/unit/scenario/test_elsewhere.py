@@ -33,7 +33,7 @@ def test_which_drills_leave_others_alone() -> None:
         require_shared([DRILLS["node-failure"]], "api")
     with pytest.raises(InvalidSpec, match=r"^ha-failover, upgrade cannot run") as caught:
         require_shared([DRILLS[name] for name in ("drain", "ha-failover", "upgrade")])
-    assert "invoke scenario ha-failover" in str(caught.value)
+    assert "kubedrill scenario ha-failover" in str(caught.value)
 
 
 def test_a_drill_runs_with_the_users_image_and_limit(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -74,7 +74,7 @@ class Machine:
     def attach(self, provider: object, name: str) -> Cluster:
         assert provider is self
         if name in self.foreign:
-            raise KubedrillError(f"the cluster '{name}' was not made by `invoke up`")
+            raise KubedrillError(f"the cluster '{name}' was not made by `kubedrill up`")
         if name not in self.specs:
             raise NotFound(f"there is no cluster '{name}'")
         return Cluster(self.specs[name], (), 6443, installing=self.installing)
@@ -273,7 +273,7 @@ class TestWhich:
         entry = notes.entry("0badcafe", "grow the cluster beyond 1+1", "", (), (), ShrinkBack(1, 1))
         notes.write(entry)
         assert Pool().cluster(DRILLS.small).spec.name == "b-lab"
-        with pytest.raises(MissingPrerequisite, match="invoke heal --name a-lab"):
+        with pytest.raises(MissingPrerequisite, match="kubedrill heal --name a-lab"):
             Pool(name="a-lab").cluster(DRILLS.small)
         notes.remove(entry)
         assert Pool().cluster(DRILLS.small).spec.name == "a-lab"
@@ -337,7 +337,8 @@ class TestNamed:
         machine.has("mine")
         machine.installing = "by hand"
         with pytest.raises(
-            MissingPrerequisite, match=r"unfinished installation by hand .*: invoke course --check"
+            MissingPrerequisite,
+            match=r"unfinished installation by hand .*: kubedrill course --check",
         ):
             Pool(name="mine").cluster(DRILLS.small)
 
@@ -486,19 +487,19 @@ class TestFirstLine:
 
 
 class TestAdvice:
-    ADD_WORKER = "add a worker: invoke add-node --name lab"
-    STATUS = "see all clusters: invoke status"
+    ADD_WORKER = "add a worker: kubedrill add-node --name lab"
+    STATUS = "see all clusters: kubedrill status"
 
     def test_a_further_node_comes_before_a_new_cluster(self, machine: Machine) -> None:
         machine.has("lab", workers=1)
-        fresh = "use a new cluster: invoke scenario drain --fresh"
+        fresh = "use a new cluster: kubedrill scenario drain --fresh"
         error = refuse(Pool(name="lab"), main_drill("drain"))
         assert error.todo == (self.ADD_WORKER, fresh, self.STATUS)
 
     def test_missing_control_planes_can_be_added(self, machine: Machine) -> None:
         machine.has("lab")
         assert refuse(Pool(name="lab"), main_drill("ha_failover")).todo[0] == (
-            "add control planes until it has 3: invoke add-node --control-plane --name lab"
+            "add control planes until it has 3: kubedrill add-node --control-plane --name lab"
         )
 
     def test_no_new_cluster_replaces_a_twin(self, machine: Machine) -> None:
@@ -517,7 +518,7 @@ class TestAdvice:
 
     def test_services_get_no_new_cluster_on_an_empty_machine(self, machine: Machine) -> None:
         error = refuse(Pool(needs_services=True), main_drill("drain"))
-        assert "invoke up --apply" in error.todo[0]
+        assert "kubedrill up --apply" in error.todo[0]
         assert machine.ups == []
 
 

@@ -26,7 +26,7 @@ def test_it_names_one_drill_and_no_flag_of_the_output() -> None:
     }
     assert (
         describe("scenario", **flags)
-        == "invoke scenario drain --fresh --setting workers=3 --setting zones=2"
+        == "kubedrill scenario drain --fresh --setting workers=3 --setting zones=2"
     )
 
 
@@ -34,9 +34,8 @@ def test_limits_and_usual_paths_stay() -> None:
     command = describe(
         "measure", for_="5m", service=["shop/web:80/healthz"], within=["shop/web recovery 9s"]
     )
-    assert (
-        command
-        == "invoke measure --for 5m --service shop/web:80/healthz --within 'shop/web recovery 9s'"
+    assert command == (
+        "kubedrill measure --for 5m --service shop/web:80/healthz --within 'shop/web recovery 9s'"
     )
 
 

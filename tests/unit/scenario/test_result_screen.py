@@ -125,7 +125,9 @@ def test_the_users_service_is_first_and_checkup_is_next(
     run = replace(
         run,
         invocation=replace(
-            run.invocation, command="invoke scenario drain", cluster_flags=("--context", "my prod")
+            run.invocation,
+            command="kubedrill scenario drain",
+            cluster_flags=("--context", "my prod"),
         ),
     )
     run = recoveries.add_to_run(run, {lane.name: of_lane for lane, of_lane in samples.items()})
@@ -170,7 +172,7 @@ def test_the_second_run_of_a_command_names_the_first(world: World, capsys: Captu
         (first, directory), (second, other_directory) = world.run(good), world.run(good)
     finally:
         command_line.remember(CommandLine())
-    assert first.invocation.command == "invoke scenario a-drill --header 'X-Key: ...'"
+    assert first.invocation.command == "kubedrill scenario a-drill --header 'X-Key: ...'"
     assert (first.invocation.previous, second.invocation.previous) == ("", directory.name)
     assert capsys.readouterr().out.count("before: passed") == 1
     assert f'href="../{directory.name}/index.html"' in page.render(

@@ -10,20 +10,24 @@ from kubedrill.terminal import program_name
 @pytest.mark.parametrize(
     ("variable", "hint", "printed"),
     [
-        ("cka", "invoke course --check", "invoke course --check"),
-        ("cka", "invoke course --undo --name cka", "invoke course --undo"),
-        ("cka", "(run: invoke start --name cka)", "(run: invoke start)"),
-        ("cka", "invoke start --name cka-2", "invoke start --name cka-2"),
-        ("cka", "invoke start --name lab", "invoke start --name lab"),
-        ("cka", "invoke down", "invoke down --name cka"),
+        ("cka", "kubedrill course --check", "kubedrill course --check"),
+        ("cka", "kubedrill course --undo --name cka", "kubedrill course --undo"),
+        ("cka", "(run: kubedrill start --name cka)", "(run: kubedrill start)"),
+        ("cka", "kubedrill start --name cka-2", "kubedrill start --name cka-2"),
+        ("cka", "kubedrill start --name lab", "kubedrill start --name lab"),
+        ("cka", "kubedrill down", "kubedrill down --name cka"),
         (
             "cka",
-            "invoke start, or invoke restore a --name cka",
-            "invoke start, or invoke restore a --name cka",
+            "kubedrill start, or kubedrill restore a --name cka",
+            "kubedrill start, or kubedrill restore a --name cka",
         ),
-        ("cka", "invoke heal --name cka", "invoke heal --name cka"),
-        ("cka", "invoke up --name cka --config a.yaml", "invoke up --name cka --config a.yaml"),
-        ("", "invoke up --name lab", "invoke up"),
+        ("cka", "kubedrill heal --name cka", "kubedrill heal --name cka"),
+        (
+            "cka",
+            "kubedrill up --name cka --config a.yaml",
+            "kubedrill up --name cka --config a.yaml",
+        ),
+        ("", "kubedrill up --name lab", "kubedrill up"),
     ],
 )
 def test_a_hint(monkeypatch: pytest.MonkeyPatch, variable: str, hint: str, printed: str) -> None:

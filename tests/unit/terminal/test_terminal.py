@@ -76,8 +76,8 @@ def test_verdicts_have_colors() -> None:
     [
         ("one two three four five six seven", ["one two three four five six", "seven"]),
         (
-            "for the newest: invoke up --kubernetes latest",
-            ["for the newest:", "invoke up --kubernetes latest"],
+            "for the newest: kubedrill up --kubernetes latest",
+            ["for the newest:", "kubedrill up --kubernetes latest"],
         ),
         (
             "  -> kubectl get pods --all-namespaces -o wide",
@@ -98,8 +98,8 @@ def test_lines_wrap_at_words_but_never_in_a_command(text: str, lines: list[str])
 
 
 def test_chinese_wraps_between_characters_and_loses_none() -> None:
-    text = "同事反映：我的新 Pod 一直处于 Pending，虽然两个工作节点都很空闲。然后检查：invoke course --check"  # noqa: E501
+    text = "同事反映：我的新 Pod 一直处于 Pending，虽然两个工作节点都很空闲。然后检查：kubedrill course --check"  # noqa: E501
     lines = wrapped(text, 30).splitlines()
     assert max(map(width_of, lines)) <= 30
     assert "".join("".join(lines).split()) == "".join(text.split())
-    assert lines[-1].endswith("invoke course --check")
+    assert lines[-1].endswith("kubedrill course --check")

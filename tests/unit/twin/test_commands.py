@@ -76,7 +76,7 @@ def test_no_error_points_into_a_temporary_twin(
         load_temporary_twin(production, **flags)
     assert "the twin of production" in raised.value.what
     assert not re.search(r"kubedrill-twin-|\bline \d|correct the", str(raised.value))
-    assert raised.value.todo[-1].endswith("invoke up --like production --save DIRECTORY")
+    assert raised.value.todo[-1].endswith("kubedrill up --like production --save DIRECTORY")
 
 
 def test_a_wrong_flag_is_not_the_fault_of_the_twin(production: SourceCluster) -> None:

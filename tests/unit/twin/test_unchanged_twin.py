@@ -57,5 +57,5 @@ def test_the_error_keeps_the_evidence_and_replaces_the_advice(directory: Path) -
     explained = unchanged_twin.explain_failure(load(directory, {}), error)
     assert explained.evidence == ("step 'init' failed", "etcd ends", "it said: no")
     assert "a fault of kubedrill, and not of your cluster" in explained.what
-    assert "invoke up --like production --save twin" in explained.todo[0]
+    assert "kubedrill up --like production --save twin" in explained.todo[0]
     assert "extraArgs" not in str(explained)

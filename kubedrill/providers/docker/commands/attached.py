@@ -242,7 +242,8 @@ def _start_exec(docker: Path, container: str, exec_id: str, *, terminal: bool) -
     )
     if stream is None:
         raise KubedrillError(
-            f"{engine.name()} did not start the command in {container}", todo=["see: invoke status"]
+            f"{engine.name()} did not start the command in {container}",
+            todo=["see: kubedrill status"],
         )
     return stream
 

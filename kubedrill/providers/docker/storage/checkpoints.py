@@ -58,14 +58,14 @@ class DockerCheckpoints:
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         nodes = docker_labels.nodes(self._docker, cluster)
         if not nodes:
-            raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: invoke status"])
+            raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: kubedrill status"])
         is_name_taken = self._read_index(cluster, checkpoint) is not None
         if is_name_taken:
             raise KubedrillError(
                 f"{cluster} already has a checkpoint '{checkpoint}'; nothing was changed",
                 todo=[
                     "choose another name",
-                    f"or remove it: invoke checkpoint --remove {checkpoint} --name {cluster}",
+                    f"or remove it: kubedrill checkpoint --remove {checkpoint} --name {cluster}",
                 ],
             )
         containers = {name: self._docker.inspect_container(name) for name in sorted(nodes)}
@@ -122,7 +122,7 @@ class DockerCheckpoints:
             raise NotFound(
                 f"there is no checkpoint '{checkpoint}' of {cluster}",
                 evidence=[f"checkpoints: {names}"],
-                todo=[f"create it: invoke checkpoint {checkpoint} --name {cluster}"],
+                todo=[f"create it: kubedrill checkpoint {checkpoint} --name {cluster}"],
             )
         recipes: Mapping[str, Any] = index["nodes"]
         self.drop_helpers(cluster)
@@ -252,7 +252,7 @@ class DockerCheckpoints:
                 f"parts of the checkpoint '{checkpoint}' were removed, perhaps by a prune; "
                 "nothing was restored",
                 evidence=missing,
-                todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],
+                todo=[f"see the other checkpoints: kubedrill checkpoint --list --name {cluster}"],
             )
 
     def _require_unused_disks(self, cluster: str) -> None:
@@ -355,7 +355,7 @@ class DockerCheckpoints:
                 "volumes of its nodes are missing",
                 evidence=[f"no volume {volume}" for volume in missing],
                 todo=[
-                    "run: invoke build",
+                    "run: kubedrill build",
                     "if another revision of kubedrill created the checkpoint, run it there",
                 ],
             )
@@ -410,7 +410,7 @@ def _require_stopped(cluster: str, containers: _Containers) -> None:
         raise KubedrillError(
             f"{cluster} cannot be saved while nodes are running",
             evidence=running,
-            todo=[f"run: invoke stop --name {cluster}"],
+            todo=[f"run: kubedrill stop --name {cluster}"],
         )
 
 

@@ -51,7 +51,8 @@ class DockerDisks:
         image = self._find_image(cluster)
         if image is None:
             raise KubedrillError(
-                "copying a disk needs a node image, and there is none", todo=["run: invoke build"]
+                "copying a disk needs a node image, and there is none",
+                todo=["run: kubedrill build"],
             )
         # The names of nodes have no dots, so this volume cannot be mistaken for the disk of a node.
         short_name = node.removeprefix(f"{cluster}-")

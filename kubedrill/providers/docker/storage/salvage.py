@@ -61,6 +61,6 @@ def copy_back(
             f"volumes could not be copied to {node}; "
             f"the {engine.name()} volume {kept} still has them",
             evidence=result.stderr.strip().splitlines()[-5:],
-            todo=["check whether the disk is full: df -h", f"then: invoke up --name {cluster}"],
+            todo=["check whether the disk is full: df -h", f"then: kubedrill up --name {cluster}"],
         )
     return result.stdout.splitlines()
