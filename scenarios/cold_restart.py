@@ -186,7 +186,7 @@ def _switch_off_and_on(lab: Lab, event: str, fault: PowerOff) -> None:
         lab.fact(f"{event}: all off after", f"{lab.now() - began_at:.1f} s")
         lab.hold(seconds=2)
         lab.say(
-            "start the load balancer, then the control planes, then the workers (kubedrill start)"
+            "start the load balancer, then the control planes, then the workers (`kubedrill start`)"
         )
         started_at = lab.from_now()
         start_timestamp = time.time()

@@ -19,7 +19,7 @@ from host.processors import PROCESSORS
 from planning import plugin as planning
 
 from kubedrill.system.masking import masks
-from kubedrill.terminal import program_name
+from kubedrill.terminal.hints import CLUSTER_VARIABLE
 
 GOLDEN = Path(__file__).parent / "data" / "golden"
 _CALM_HOST = pytest.StashKey[CalmHost]()
@@ -52,9 +52,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Hints are as in a checkout, also where `kubedrill test` runs these tests."""
-    os.environ.pop(program_name.VARIABLE, None)
-    os.environ.pop(program_name.CLUSTER_VARIABLE, None)
+    """The default cluster is `lab`, whatever the developer has set."""
+    os.environ.pop(CLUSTER_VARIABLE, None)
     planning.register(config)
     counts.register(config)
     config.stash[_CALM_HOST] = CalmHost()
@@ -163,12 +162,6 @@ def _usual_signals(request: pytest.FixtureRequest) -> Generator[None, None, None
     yield
     for number in ignored:
         signal.signal(number, signal.SIG_IGN)
-
-
-@pytest.fixture(autouse=True)
-def _hints_name_no_cluster() -> None:
-    """An earlier test may have run a drill."""
-    program_name.set_hinted_cluster("")
 
 
 @pytest.fixture(autouse=True)

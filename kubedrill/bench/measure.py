@@ -325,7 +325,7 @@ def _read_sizes(control_plane: Node) -> dict[str, float]:
         raise KubedrillError(
             f"not all sizes could be measured on {control_plane.name}",
             evidence=[f"not found: {name}" for name in missing],
-            todo=["check its control plane: kubedrill components"],
+            todo=[f"check its control plane: kubedrill components --name {NAME}"],
         )
     return {name: size for name, size in sizes.items() if size is not None}
 

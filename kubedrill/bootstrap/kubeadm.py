@@ -11,6 +11,7 @@ from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import Clock, until
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 # Lists the running kubeadm processes. pgrep's exit status 1 (no match) counts as success.
 _LIST_KUBEADM_PROCESSES = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
@@ -106,7 +107,7 @@ def await_no_kubeadm(
             todo=[
                 (
                     "wait until it ends, or end it: "
-                    f"kubedrill exec {node.name} 'pkill -x kubeadm' --name {cluster_name}"
+                    f"kubedrill exec {node.name} 'pkill -x kubeadm'{name_flag(cluster_name)}"
                 ),
                 then,
             ],

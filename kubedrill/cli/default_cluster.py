@@ -6,7 +6,7 @@ import contextlib
 import os
 
 from kubedrill.cli.declaration import DefaultCluster
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
+from kubedrill.terminal.hints import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
 def choose(rule: DefaultCluster) -> str | None:

@@ -9,7 +9,7 @@ from typing import Any
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, Declaration
 from kubedrill.cli.exit_status import handle_errors
 from kubedrill.system import dry_run
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
+from kubedrill.terminal.hints import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
 def run(

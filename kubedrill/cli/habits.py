@@ -15,7 +15,6 @@ from invoke.exceptions import ParseError
 
 from kubedrill.cli import default_cluster
 from kubedrill.cli.invoke_flags import build_refusal
-from kubedrill.terminal.program_name import program
 
 # Maps each kubedrill command to the phrases of other tools that are translated to it.
 _TRANSLATED_PHRASES = {
@@ -215,12 +214,12 @@ def _advise_command(
     """
     words = _translate_flags(arguments)
     if command.endswith("--help"):
-        return f"for a cluster, see: {program()} {command}"
+        return f"for a cluster, see: kubedrill {command}"
     if command == "--print-completion-script":
         shell = arguments[0] if arguments and arguments[0] in ("fish", "zsh") else "bash"
-        return f"run: {program()} {command} {shell}"
+        return f"run: kubedrill {command} {shell}"
     if command in ("start", "stop") and "--all" in words:
-        return f"{command} takes one cluster at a time; to list them: {program()} status"
+        return f"{command} takes one cluster at a time; to list them: kubedrill status"
     # Suggest these commands only if it is unambiguous which cluster they would affect.
     if command in ("down", "start", "stop"):
         if _begins_with_positional(words):
@@ -228,11 +227,11 @@ def _advise_command(
         names_one_cluster = len(words) == 2 and words[0] in ("--name", "-n")
         is_unambiguous = names_one_cluster or words in ([], ["--all"])
         if not is_unambiguous:
-            return f"for a cluster, see: {program()} {command} --help"
+            return f"for a cluster, see: kubedrill {command} --help"
     line = [*command.split(), *words]
     if not is_valid(line):
-        return f"see: {program()} {line[0]} --help"
-    return f"run: {program()} {shlex.join(line)}"
+        return f"see: kubedrill {line[0]} --help"
+    return f"run: kubedrill {shlex.join(line)}"
 
 
 def _translate_flags(arguments: Sequence[str]) -> list[str]:
@@ -270,7 +269,7 @@ def build_unknown_command_error(
             "run kubectl itself, or in a node: kubedrill exec control-plane-1 kubectl get nodes"
         ]
     return build_refusal(
-        f"there is no command '{word}'", *advice, f"see all commands: {program()} help"
+        f"there is no command '{word}'", *advice, "see all commands: kubedrill help"
     )
 
 

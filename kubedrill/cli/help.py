@@ -15,7 +15,7 @@ from invoke.tasks import Task
 from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
 from kubedrill.results import outcomes
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE, adapt_hints, program
+from kubedrill.terminal.hints import CLUSTER_VARIABLE
 
 # One entry of the help: the label of a flag or an argument, and its explanation.
 _Row = tuple[str, str]
@@ -33,7 +33,7 @@ def format_overview(tasks: Mapping[str, CommandTask]) -> str:
     lines = [
         "kubedrill creates real Kubernetes clusters, breaks them, and measures downtime.",
         "",
-        f"Usage: {program()} COMMAND [FLAGS]",
+        "Usage: kubedrill COMMAND [FLAGS]",
         "",
         *(f"  {name:<14}{read_summary(tasks[name])}" for name in daily),
         "",
@@ -41,7 +41,7 @@ def format_overview(tasks: Mapping[str, CommandTask]) -> str:
         "",
         "checkup predicts downtime from your manifests; rehearse measures it in failures.",
         f"Most commands take the cluster of --name, else of ${CLUSTER_VARIABLE}, else 'lab'.",
-        f"Flags and examples: {program()} COMMAND --help. All commands: {program()} --list",
+        "Flags and examples: kubedrill COMMAND --help. All commands: kubedrill --list",
     ]
     return "\n".join(lines) + "\n"
 
@@ -81,8 +81,8 @@ def describe_usage(name: str, task: CommandTask, arguments: Sequence[Argument]) 
             dots = "..." if argument.kind is list else ""
             words.append(f"[{task.word.upper()}{dots}]")
     if isinstance(task, TakesCommand):  # as in `exec`, flags must precede the node's command
-        return " ".join([program(), name, "[FLAGS]", *words])
-    return " ".join([program(), name, *words, "[FLAGS]"])
+        return " ".join(["kubedrill", name, "[FLAGS]", *words])
+    return " ".join(["kubedrill", name, *words, "[FLAGS]"])
 
 
 def find_placeholder(task: CommandTask, argument: Argument) -> str:
@@ -102,7 +102,7 @@ def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]
         lines += [*_wrap(paragraph, width), ""]
     lines += _format_arguments(task, arguments, width)
     lines.append("Examples:")
-    lines += [f"  {adapt_hints(line.strip())}" for line in examples.splitlines()]
+    lines += [f"  {line.strip()}" for line in examples.splitlines()]
     return "\n".join(lines) + "\n"
 
 
@@ -201,5 +201,5 @@ def _format_row(label: str, explanation: str, column: int, width: int) -> list[s
 
 
 def _wrap(text: str, width: int) -> list[str]:
-    one_line = adapt_hints(" ".join(text.split()))
+    one_line = " ".join(text.split())
     return textwrap.wrap(one_line, width, break_on_hyphens=False, break_long_words=False)

@@ -18,7 +18,6 @@ from kubedrill.cli import default_cluster
 from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.task import CommandTask, MayNameCluster
 from kubedrill.errors import InvalidSpec
-from kubedrill.terminal.program_name import adapt_hints
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
 # Invoke. Each maps to the advice that is appended to its warning.
@@ -104,8 +103,7 @@ def _require_no_misplaced_flag(program: Program) -> None:
 
 def build_refusal(problem: str, *todo: str) -> ParseError:
     """Return the error that rejects a command line. Each `todo` is a line of advice."""
-    advice = [adapt_hints(line) for line in todo]
-    return RefusedLine(InvalidSpec(adapt_hints(f"{problem}; nothing was changed"), todo=advice))
+    return RefusedLine(InvalidSpec(f"{problem}; nothing was changed", todo=todo))
 
 
 def _configures_invoke(file: Path) -> bool:

@@ -7,11 +7,11 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 
 import kubedrill
-from kubedrill.terminal import program_name
-from kubedrill.terminal.program_name import NAME
 
 if TYPE_CHECKING:
     from invoke.program import Program
+
+NAME = "kubedrill"
 
 
 def tasks() -> ModuleType:
@@ -62,7 +62,6 @@ def _print_completion_script(shell: str) -> None:
 
 
 def main() -> None:
-    program_name.record_program_call()  # so that messages say `kubedrill`, not `invoke`
     # Run a plain `status` without Invoke: scripts poll it, and Invoke would take a quarter of its
     # CPU time.
     if sys.argv[1:] in (["status"], ["status", "--json"]):

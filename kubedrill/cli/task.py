@@ -20,7 +20,7 @@ from kubedrill.cli.declaration import (
     InvalidDeclaration,
 )
 from kubedrill.cli.exit_status import handle_errors
-from kubedrill.terminal import command_line, program_name
+from kubedrill.terminal import command_line
 
 if TYPE_CHECKING:
     from kubedrill.terminal.console import Console
@@ -88,8 +88,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
         )
         fill_in_flags(call, is_echo=run_settings.echo, is_dry=run_settings.dry)
         flags = call.arguments
-        # While the command runs, messages can name its cluster and repeat its command line.
-        program_name.set_hinted_cluster(flags.get("name") or "")
+        # While the command runs, messages can repeat its command line.
         given_flags = _select_given_flags(call)
         is_implied = "name" in given_flags and "name" not in typed_flags
         command_line.remember(command_line.CommandLine(self.typed_name, given_flags, is_implied))
@@ -99,7 +98,6 @@ class CommandTask(Task):  # type: ignore[type-arg]
                 return run()
             return dry.run(run, self.declaration, flags)
         finally:
-            program_name.set_hinted_cluster("")
             command_line.remember(command_line.CommandLine())
 
     def _fill_in_flags(self, call: inspect.BoundArguments, *, is_echo: bool, is_dry: bool) -> None:

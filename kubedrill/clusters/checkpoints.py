@@ -20,6 +20,7 @@ from kubedrill.providers.base import Checkpoint, CheckpointStore, Provider
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
 
@@ -111,7 +112,7 @@ def _require_healthy(cluster: Cluster) -> None:
             evidence=[f"{node.name}: {node.kubernetes}" for node in health.nodes],
             todo=[
                 f"see: kubedrill status --name {name}",
-                f"or save it as it is, but stop it first: kubedrill stop --name {name}",
+                f"or save it as it is, but stop it first: kubedrill stop{name_flag(name)}",
             ],
         )
 
@@ -213,7 +214,7 @@ def _start(cluster: Cluster, console: Reporter) -> None:
     except KeyboardInterrupt:
         name = cluster.spec.name
         console.say(
-            f"interrupted while {name} was starting; to finish: kubedrill start --name {name}"
+            f"interrupted while {name} was starting; to finish: kubedrill start{name_flag(name)}"
         )
         raise
 

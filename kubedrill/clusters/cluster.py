@@ -30,7 +30,7 @@ from kubedrill.providers.vagrant.provider import VagrantProvider
 from kubedrill.system import paths
 from kubedrill.system.wait import Clock
 from kubedrill.terminal.console import Reporter
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE
+from kubedrill.terminal.hints import CLUSTER_VARIABLE, name_flag
 
 
 @dataclass(frozen=True)
@@ -224,7 +224,7 @@ class Cluster:
         if self.awaits_manual_install:
             command = record.resume_command(self.spec.name, "install", "")
         else:
-            command = f"kubedrill up --name {self.spec.name}"
+            command = f"kubedrill up{name_flag(self.spec.name)}"
         raise NotFound(
             f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {command}"]
         )
@@ -302,7 +302,7 @@ def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) ->
     if create:
         # Do not suggest creating a cluster with an invalid name.
         with contextlib.suppress(ValueError):
-            advice = f"create it: kubedrill up --name {valid_name(name)}"
+            advice = f"create it: kubedrill up{name_flag(valid_name(name))}"
             todo.append(f"or {advice}" if todo else advice)
     return NotFound(
         f"there is no cluster '{name}'",

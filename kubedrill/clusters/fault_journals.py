@@ -16,6 +16,7 @@ from kubedrill.config.spec import valid_name
 from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
 from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import Owner
+from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import printable
 
 # Stands in for the description of a fault whose file cannot be parsed.
@@ -66,7 +67,7 @@ def require_no_lab(cluster: str) -> None:
     if has_lab(cluster):
         raise KubedrillError(
             f"a lab is open in {cluster}",
-            todo=[f"end it: kubedrill course --undo --name {cluster}"],
+            todo=[f"end it: kubedrill course --undo{name_flag(cluster)}"],
         )
 
 

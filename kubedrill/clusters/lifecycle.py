@@ -33,6 +33,7 @@ from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run, live_line, parallel
 from kubedrill.system.wait import CheckResult, Clock, until
 from kubedrill.terminal.console import Steps
+from kubedrill.terminal.hints import name_flag
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -158,8 +159,8 @@ def _require_all_nodes(cluster: Cluster) -> None:
             f"{cluster.spec.name} has only {len(cluster.nodes)} of {node_count} nodes",
             evidence=[f"nodes: {node_names}"],
             todo=[
-                f"if a node was being added: kubedrill add-node --name {cluster.spec.name}",
-                f"else create the missing nodes: kubedrill up --name {cluster.spec.name}",
+                f"if a node was being added: kubedrill add-node{name_flag(cluster.spec.name)}",
+                f"else create the missing nodes: kubedrill up{name_flag(cluster.spec.name)}",
             ],
         )
 
@@ -427,7 +428,7 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
     raise KubedrillError(
         message,
         evidence=[f"{node}: {state}" for node, state in node_states.items()],
-        todo=[f"run: kubedrill {command} --name {name}"],
+        todo=[f"run: kubedrill {command}{name_flag(name)}"],
     )
 
 

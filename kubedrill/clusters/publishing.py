@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_files
+from kubedrill.terminal.hints import name_flag
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -49,7 +50,7 @@ def build_update_error(name: str, error: KubedrillError) -> KubedrillError:
     return KubedrillError(
         f"{name} is up, but your kubeconfig could not be updated: {error.what}",
         evidence=error.evidence,
-        todo=[*error.todo, f"then: kubedrill kubeconfig --merge --name {name}"],
+        todo=[*error.todo, f"then: kubedrill kubeconfig --merge{name_flag(name)}"],
     )
 
 

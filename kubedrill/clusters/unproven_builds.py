@@ -17,7 +17,7 @@ from kubedrill.images import build
 from kubedrill.images.saved import loaded
 from kubedrill.images.selection import failures, first_clusters
 from kubedrill.providers.docker.refusals import Refused
-from kubedrill.terminal.program_name import DEFAULT_CLUSTER
+from kubedrill.terminal.hints import DEFAULT_CLUSTER
 
 # Errors that the host causes, so that no other build would help.
 _HOST_ERRORS = (Refused, MissingPrerequisite, BrokenKubeconfig)

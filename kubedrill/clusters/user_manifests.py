@@ -20,6 +20,7 @@ from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter, several
+from kubedrill.terminal.hints import name_flag
 
 # Directory on the control plane for copies of the manifests. It is removed after each use, because
 # manifests may hold Secrets.
@@ -85,7 +86,7 @@ class UserManifests:
             raise KubedrillError(
                 f"{name} is up, but refused some of the manifests; the others were applied",
                 evidence=self._stderr.splitlines()[:20],
-                todo=[f"correct them, then: kubedrill up --name {name} --apply PATH"],
+                todo=[f"correct them, then: kubedrill up{name_flag(name)} --apply PATH"],
             )
 
     def _describe_starting_dependency(self) -> str:

@@ -12,6 +12,7 @@ from kubedrill.course import catalogue, curriculum, exam, pages, practice, regre
 from kubedrill.course.catalogue import expand_node_names
 from kubedrill.course.exam import Exam
 from kubedrill.course.pages import format_duration
+from kubedrill.terminal.hints import name_flag
 
 _TEXTS = {
     "en": {
@@ -84,14 +85,17 @@ def format_open_tasks(
         yield from format_task(open_exam, number, cluster, language)
     yield ""
     yield format_time_left(open_exam, elapsed, language)
-    show_again = ("kubedrill course --exam", texts["again"])
+    show_again = (f"kubedrill course --exam{name_flag(cluster)}", texts["again"])
     if open_exam.form == exam.FORM_AT_ONCE:
-        show_again = ("kubedrill course --exam 4", texts["one"])
+        show_again = (f"kubedrill course --exam 4{name_flag(cluster)}", texts["one"])
     is_last = len(open_exam.labs) in open_exam.open_numbers
     commands = [
-        ("kubedrill shell control-plane-1", texts["shell"]),
+        (f"kubedrill shell control-plane-1{name_flag(cluster)}", texts["shell"]),
         show_again,
-        ("kubedrill course --exam --check", texts["hand in" if is_last else "go on"]),
+        (
+            f"kubedrill course --exam --check{name_flag(cluster)}",
+            texts["hand in" if is_last else "go on"],
+        ),
     ]
     yield from pages.format_next_commands(commands, language)
 
@@ -165,7 +169,7 @@ def list_domain_rows(result: Mapping[str, Any], language: str) -> Iterator[tuple
         )
 
 
-def format_result(ended_exam: Exam, language: str) -> Iterator[str]:
+def format_result(ended_exam: Exam, cluster: str, language: str) -> Iterator[str]:
     """Yield the score, the downtime, and what to type next."""
     texts = _TEXTS[language]
     result = ended_exam.result
@@ -190,8 +194,11 @@ def format_result(ended_exam: Exam, language: str) -> Iterator[str]:
     ]
     first_unsolved = min(unsolved_numbers, default=1)
     commands = [
-        (f"kubedrill course --solution {first_unsolved}", texts["after"].format(first_unsolved)),
-        ("kubedrill course --undo", texts["undo"]),
+        (
+            f"kubedrill course --solution {first_unsolved}{name_flag(cluster)}",
+            texts["after"].format(first_unsolved),
+        ),
+        (f"kubedrill course --undo{name_flag(cluster)}", texts["undo"]),
     ]
     yield from pages.format_next_commands(commands, language)
 

@@ -16,6 +16,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 DIRECTORY = "/etc/ssh/kubedrill"
 CLIENT_CONFIG = "/etc/ssh/ssh_config.d/kubedrill.conf"
@@ -89,7 +90,8 @@ def provide(cluster: Cluster, console: Reporter) -> None:
     except (KubedrillError, OSError) as error:
         console.say(
             f"warning: ssh between nodes and nano are not set up ({_describe_error(error)}); "
-            f"the next lab tries again. Until then: kubedrill shell NODE --name {cluster.spec.name}"
+            "the next lab tries again. Until then: "
+            f"kubedrill shell NODE{name_flag(cluster.spec.name)}"
         )
 
 

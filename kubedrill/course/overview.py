@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from kubedrill.course import curriculum, pages, study
 from kubedrill.course.catalogue import CourseLab
+from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import width_of
 
 # The argument of `kubedrill course` that lists the lessons.
@@ -62,6 +63,7 @@ _TEXTS = {
 def format_start_page(
     labs: Sequence[CourseLab],
     solved: Mapping[str, float],
+    cluster: str,
     language: str,
     open_lab: str = "",
     *,
@@ -83,7 +85,7 @@ def format_start_page(
     other_language = "zh" if language == "en" else "en"
     commands = [
         ("kubedrill course --list", texts["list"]),
-        ("kubedrill course --exam", texts["exam"]),
+        (f"kubedrill course --exam{name_flag(cluster)}", texts["exam"]),
         (f"kubedrill course {LESSONS_ARGUMENT}", texts["lessons"]),
         (f"kubedrill course --language {other_language}", texts["language"]),
     ]
@@ -92,7 +94,9 @@ def format_start_page(
         yield ""
         yield texts["continue" if solved_count or open_lab else "begin"]
         yield from pages.format_lab_list(next_labs, solved, language)
-        commands.insert(0, (f"kubedrill course --break {next_labs[0].name}", texts["first"]))
+        commands.insert(
+            0, (f"kubedrill course --break {next_labs[0].name}{name_flag(cluster)}", texts["first"])
+        )
     yield ""
     yield from _format_progress(labs, solved, language)
     yield from pages.format_next_commands(commands, language)
@@ -121,6 +125,7 @@ def _format_progress(
 def format_labs_page(
     labs: Sequence[CourseLab],
     solved: Mapping[str, float],
+    cluster: str,
     language: str,
     only: str = "",
 ) -> Iterator[str]:
@@ -143,6 +148,6 @@ def format_labs_page(
         yield from pages.format_lab_list(domain_labs, solved, language)
     commands = [
         ("kubedrill course LAB", texts["read"]),
-        ("kubedrill course --break LAB", texts["break"]),
+        (f"kubedrill course --break LAB{name_flag(cluster)}", texts["break"]),
     ]
     yield from pages.format_next_commands(commands, language)

@@ -10,7 +10,7 @@ from kubedrill.course.practice import NO_DOWNTIME_CHECK
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
-from kubedrill.terminal.program_name import adapt_hints
+from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import width_of
 
 # Matches the position after an English or a Chinese full stop.
@@ -35,7 +35,9 @@ _TEXTS = {
         "stuck": "get a hint",
         "give up": "give up, and undo the lab",
         "hint": "Hint {} of {}: {}",
-        "no more": "There are no more hints. To see the solution: kubedrill course --solution",
+        "no more": (
+            "There are no more hints. To see the solution: kubedrill course --solution{name_flag}"
+        ),
         "expected": "expected:",
         "saw": "saw:",
         "done": "Solved in {}. Hints used: {}.",
@@ -44,9 +46,11 @@ _TEXTS = {
         "unsolved one": "Not solved yet.",
         "settles": (
             "A correct fix can take up to {} to show. To wait for it: "
-            "kubedrill course --check --wait"
+            "kubedrill course --check --wait{name_flag}"
         ),
-        "again": "Downtime cannot be taken back. To try again: kubedrill course --break {}",
+        "again": (
+            "Downtime cannot be taken back. To try again: kubedrill course --break {}{name_flag}"
+        ),
         "downtime": "The shop was down for {:.1f} s while you worked.",
         "no downtime": "The shop's customers noticed nothing.",
         "hurt": "The fault itself caused downtime, so each second of the repair counted.",
@@ -80,15 +84,17 @@ _TEXTS = {
         "stuck": "获取提示",
         "give up": "放弃并还原实验",
         "hint": "提示 {}/{}：{}",
-        "no more": "没有更多提示了。查看答案：kubedrill course --solution",
+        "no more": "没有更多提示了。查看答案：kubedrill course --solution{name_flag}",
         "expected": "期望：",
         "saw": "实际：",
         "done": "已解决，用时 {}，看了 {} 条提示。",
         "peeked": "已完成，用时 {}，但看过答案。不看答案再做一遍才算解决。",
         "unsolved": "尚未解决：{1} 项检查中有 {0} 项未通过。",
         "unsolved one": "尚未解决。",
-        "settles": "正确的修复最多要过 {} 才见效。等待它生效：kubedrill course --check --wait",
-        "again": "已经发生的停机无法挽回。重新开始：kubedrill course --break {}",
+        "settles": (
+            "正确的修复最多要过 {} 才见效。等待它生效：kubedrill course --check --wait{name_flag}"
+        ),
+        "again": "已经发生的停机无法挽回。重新开始：kubedrill course --break {}{name_flag}",
         "downtime": "在你操作期间，商店有 {:.1f} 秒无法访问。",
         "no downtime": "商店的顾客什么也没有察觉。",
         "hurt": "故障本身就会造成停机，所以修复的每一秒都很重要。",
@@ -111,11 +117,11 @@ _TEXTS = {
 
 def format_next_commands(rows: Sequence[tuple[str, str]], language: str) -> Iterator[str]:
     """Yield an empty line, and the commands that the learner may type next, each with a comment."""
-    width = max(len(adapt_hints(command)) for command, _ in rows)
+    width = max(len(command) for command, _ in rows)
     yield ""
     yield _TEXTS[language]["next"]
     for command, comment in rows:
-        yield f"  {adapt_hints(command):{width}}  # {comment}"
+        yield f"  {command:{width}}  # {comment}"
 
 
 def find_title(lab: CourseLab, language: str) -> str:
@@ -140,29 +146,26 @@ def format_lab_list(
         yield f"  {lab.name:<{width}}  {title} ({details})"
 
 
-def format_report(lab: CourseLab, cluster: str, language: str) -> Iterator[str]:
-    """Yield the lines that present a lab: its report or task, and the commands to type next.
-
-    Args:
-        cluster: the cluster in which the lab is set up; '' if the lab has not begun.
-    """
+def format_report(
+    lab: CourseLab, cluster: str, language: str, *, has_begun: bool = True
+) -> Iterator[str]:
+    """Yield the lines that present a lab: its report or task, and the commands to type next."""
     texts = _TEXTS[language]
-    text = expand_node_names(lab.report[language], cluster)
+    text = expand_node_names(lab.report[language], cluster if has_begun else "")
     yield texts["task" if lab.task else "report"].format(text)
     if lab.checkpoint:
         yield texts["saved"]
-    has_begun = bool(cluster)
     if has_begun:
         yield texts["where"]
         commands = [
-            ("kubedrill shell control-plane-1", texts["shell"]),
-            ("kubedrill course --check", texts["check"]),
-            ("kubedrill course --hint", texts["stuck"]),
-            ("kubedrill course --undo", texts["give up"]),
+            (f"kubedrill shell control-plane-1{name_flag(cluster)}", texts["shell"]),
+            (f"kubedrill course --check{name_flag(cluster)}", texts["check"]),
+            (f"kubedrill course --hint{name_flag(cluster)}", texts["stuck"]),
+            (f"kubedrill course --undo{name_flag(cluster)}", texts["give up"]),
         ]
     else:
         yield _describe_needs(lab, language)
-        commands = [(f"kubedrill course --break {lab.name}", texts["begin"])]
+        commands = [(f"kubedrill course --break {lab.name}{name_flag(cluster)}", texts["begin"])]
     yield from format_next_commands(commands, language)
 
 
@@ -181,7 +184,7 @@ def format_hint(lab: CourseLab, number: int, cluster: str, language: str) -> str
     """Return a hint; numbers begin with 1."""
     texts = _TEXTS[language]
     if number > len(lab.hints):
-        return texts["no more"]
+        return texts["no more"].format(name_flag=name_flag(cluster))
     text = expand_node_names(lab.hints[number - 1][language], cluster)
     return texts["hint"].format(number, len(lab.hints), text)
 
@@ -220,6 +223,7 @@ def format_solved(
     seconds: float,
     hints: int,
     gaps: Sequence[Gap] | None,
+    cluster: str,
     language: str,
     *,
     peeked: bool = False,
@@ -241,9 +245,9 @@ def format_solved(
     elif gaps is not None:
         yield texts["no downtime"]
     commands = [
-        ("kubedrill course --break", texts["onward"]),
-        ("kubedrill course --solution", texts["compare"]),
-        ("kubedrill course --undo", texts["undo"]),
+        (f"kubedrill course --break{name_flag(cluster)}", texts["onward"]),
+        (f"kubedrill course --solution{name_flag(cluster)}", texts["compare"]),
+        (f"kubedrill course --undo{name_flag(cluster)}", texts["undo"]),
     ]
     if lab.drill:  # a failure test that measures the same kind of fault
         commands.append((f"kubedrill scenario {lab.drill}", texts["drill"]))
@@ -259,6 +263,7 @@ def format_unsolved(language: str, results: Sequence[tuple[LabCheck, CheckResult
 def format_advice(
     lab: CourseLab,
     results: Sequence[tuple[LabCheck, CheckResult]],
+    cluster: str,
     language: str,
     *,
     waited: bool = False,
@@ -271,9 +276,9 @@ def format_advice(
     texts = _TEXTS[language]
     failed_checks = [lab_check for lab_check, (has_passed, _) in results if not has_passed]
     if NO_DOWNTIME_CHECK in failed_checks:  # waiting cannot make it pass
-        yield texts["again"].format(lab.name)
+        yield texts["again"].format(lab.name, name_flag=name_flag(cluster))
     elif lab.settles and not waited:
-        yield texts["settles"].format(format_duration(lab.settles))
+        yield texts["settles"].format(format_duration(lab.settles), name_flag=name_flag(cluster))
 
 
 def format_installed(cluster: str, language: str) -> str:

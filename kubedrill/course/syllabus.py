@@ -6,14 +6,14 @@ import os
 import re
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
-from kubedrill.terminal.program_name import DEFAULT_CLUSTER
+from kubedrill.terminal.hints import name_flag
 
 LANGUAGES = ("en", "zh")
 LESSONS = Path(__file__).parent / "lessons.toml"
@@ -22,14 +22,17 @@ _COMMAND_WITH_NAME = re.compile(
     r"kubedrill (up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
     r"|components|dashboard|addons|kubeconfig|heal)\b"
 )
+_DELETING_COMMANDS = ("down", "remove-node")
 
 
 _TEXTS = {
     "en": {
         "question": "Question",
         "answer": "Answer",
-        "do": "Type it yourself: kubedrill course --break {}",
-        "measure": "Then undo the lab, and see how it is measured: kubedrill course --undo",
+        "do": "Type it yourself: kubedrill course --break {}{name_flag}",
+        "measure": (
+            "Then undo the lab, and see how it is measured: kubedrill course --undo{name_flag}"
+        ),
         "run": "Run",
         "see": "See",
         "minutes": "about {} min",
@@ -38,8 +41,8 @@ _TEXTS = {
     "zh": {
         "question": "问题",
         "answer": "答案",
-        "do": "先亲手做一遍：kubedrill course --break {}",
-        "measure": "然后还原实验，看看怎样测量它：kubedrill course --undo",
+        "do": "先亲手做一遍：kubedrill course --break {}{name_flag}",
+        "measure": "然后还原实验，看看怎样测量它：kubedrill course --undo{name_flag}",
         "run": "运行",
         "see": "观察",
         "minutes": "约 {} 分钟",
@@ -138,14 +141,11 @@ def add_name_flag(command: str, name: str) -> str:
     return f"{match.group(0)} --name {name}{arguments}"
 
 
-def adapt_to_cluster(lesson: Lesson, name: str) -> Lesson:
-    """Return a lesson whose commands work on the cluster of this name."""
-    if name == DEFAULT_CLUSTER:
-        return lesson
-    commands = [
-        replace(command, run=add_name_flag(command.run, name)) for command in lesson.commands
-    ]
-    return replace(lesson, commands=tuple(commands))
+def _direct_to_cluster(command: str, cluster: str) -> str:
+    """Return a lesson's command as a learner types it for this cluster."""
+    if name_flag(cluster) or command.split()[1] in _DELETING_COMMANDS:
+        return add_name_flag(command, cluster)
+    return command
 
 
 def _parse_lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
@@ -193,18 +193,18 @@ def format_contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
     yield texts["how"]
 
 
-def format_lesson(lesson: Lesson, language: str) -> Iterator[str]:
+def format_lesson(lesson: Lesson, cluster: str, language: str) -> Iterator[str]:
     texts = _TEXTS[language]
     minutes = texts["minutes"].format(f"{lesson.minutes:g}")
     yield f"{lesson.part[language]}: {lesson.title[language]} ({minutes})"
     yield f"{texts['question']}: {lesson.question[language]}"
     if lesson.labs:
         yield ""
-        yield from (texts["do"].format(lab) for lab in lesson.labs)
-        yield texts["measure"]
+        yield from (texts["do"].format(lab, name_flag=name_flag(cluster)) for lab in lesson.labs)
+        yield texts["measure"].format(name_flag=name_flag(cluster))
     for command in lesson.commands:
         yield ""
-        yield f"{texts['run']}: {command.run}"
+        yield f"{texts['run']}: {_direct_to_cluster(command.run, cluster)}"
         yield f"{texts['see']}: {command.see[language]}"
     yield ""
     yield f"{texts['answer']}: {lesson.answer[language]}"

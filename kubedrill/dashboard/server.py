@@ -16,7 +16,6 @@ from typing import Any
 
 from kubedrill.dashboard.hub import Hub
 from kubedrill.errors import KubedrillError
-from kubedrill.terminal.program_name import adapt_hints
 
 ADDRESS = "127.0.0.1"
 # After this many seconds without a change, a keep-alive comment is sent. The write detects browsers
@@ -56,7 +55,7 @@ class Server(ThreadingHTTPServer):
             super().__init__((ADDRESS, port), _Handler)
         except (OSError, OverflowError) as error:
             problem = "cannot be used"
-            todo = ["use any free port: kubedrill dashboard --port 0"]
+            todo = ["use any free port: --port 0"]
             if isinstance(error, OSError) and error.errno == errno.EADDRINUSE:
                 problem = "is taken"
                 todo.append("or use the dashboard that may already be running there")
@@ -101,7 +100,7 @@ class _Handler(BaseHTTPRequestHandler):
             name, content_type = _ASSET_BY_PATH[self.path]
             asset = resources.files("kubedrill.dashboard").joinpath("assets", name)
             content = asset.read_text(encoding="utf-8")
-            self._respond(HTTPStatus.OK, adapt_hints(content).encode(), content_type)
+            self._respond(HTTPStatus.OK, content.encode(), content_type)
         elif self.path == "/changes":
             self._stream_changes()
         else:
@@ -160,7 +159,5 @@ def encode_events(sections: dict[str, str]) -> bytes:
 
     Without sections, return a comment that keeps the connection alive.
     """
-    events = "".join(
-        f"event: {name}\ndata: {adapt_hints(text)}\n\n" for name, text in sections.items()
-    )
+    events = "".join(f"event: {name}\ndata: {text}\n\n" for name, text in sections.items())
     return (events or ": nothing new\n\n").encode()

@@ -13,6 +13,11 @@ DROP_ENTRY_ADVICE = ClusterHint(
 )
 
 
+def _advise_giving_up(cluster: str) -> list[ClusterHint]:
+    removal = ClusterHint(f"or remove the cluster: kubedrill down --name {cluster}")
+    return [DROP_ENTRY_ADVICE, removal]
+
+
 class FaultRefused(KubedrillError):
     """A fault cannot be injected here and now; nothing was changed."""
 
@@ -29,17 +34,8 @@ class Unsupported(FaultRefused):
 class BrokenJournal(KubedrillError):
     """A file of the journal cannot be read, so its undo is unknown."""
 
-    def __init__(
-        self,
-        what: str,
-        *,
-        evidence: Sequence[str] = (),
-        todo: Sequence[str] = (
-            DROP_ENTRY_ADVICE,
-            ClusterHint("or remove the cluster: kubedrill down"),
-        ),
-    ) -> None:
-        super().__init__(what, evidence=evidence, todo=todo)
+    def __init__(self, what: str, *, cluster: str, evidence: Sequence[str]) -> None:
+        super().__init__(what, evidence=evidence, todo=_advise_giving_up(cluster))
 
 
 class HealFailed(KubedrillError):
@@ -54,6 +50,7 @@ class HealFailed(KubedrillError):
         self,
         what: str,
         *,
+        cluster: str,
         evidence: Sequence[str],
         during: BaseException | None = None,
         late: bool = False,
@@ -62,11 +59,8 @@ class HealFailed(KubedrillError):
         if during is not None:
             error_name = type(during).__name__
             all_evidence.append(f"before the undo, the drill ended with {error_name}: {during}")
-        todo = [
-            ClusterHint("run: kubedrill heal"),
-            DROP_ENTRY_ADVICE,
-            ClusterHint("or remove the cluster: kubedrill down"),
-        ]
+        todo = [ClusterHint("run: kubedrill heal"), *_advise_giving_up(cluster)]
         super().__init__(what, evidence=all_evidence, todo=todo)
+        self.cluster = cluster
         self.during = during
         self.late = late

@@ -137,7 +137,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
                     try:
                         back()
                     except (KubedrillError, OSError) as error:
-                        raise _build_heal_error(entry, error, block_error) from block_error
+                        raise _build_heal_error(journal, entry, error, block_error) from block_error
                     journal.remove(entry)
 
 
@@ -181,11 +181,14 @@ def heal(
                 reports.append(f"healed: {entry.fault}")
     if failures:
         raise HealFailed(
-            "some faults could not be healed", evidence=[*failures, *unreadable_files, *reports]
+            "some faults could not be healed",
+            cluster=journal.cluster,
+            evidence=[*failures, *unreadable_files, *reports],
         )
     if unreadable_files:
         raise BrokenJournal(
             "some files of the journal cannot be read, so their faults cannot be undone",
+            cluster=journal.cluster,
             evidence=[*unreadable_files, *reports],
         )
     return reports
@@ -343,15 +346,16 @@ def _undo_or_raise(
             return
         error_of_undo = _try_undo(entry, cluster, journal, note, at_once=at_once)
         if error_of_undo:
-            raise _build_heal_error(entry, error_of_undo, block_error) from block_error
+            raise _build_heal_error(journal, entry, error_of_undo, block_error) from block_error
         tell(f"healed: {entry.fault}")
 
 
 def _build_heal_error(
-    entry: Entry, error_of_undo: Exception, block_error: BaseException | None
+    journal: Journal, entry: Entry, error_of_undo: Exception, block_error: BaseException | None
 ) -> HealFailed:
     return HealFailed(
         f"could not heal: {entry.fault}",
+        cluster=journal.cluster,
         evidence=[str(error_of_undo)],
         during=block_error,
         late=isinstance(error_of_undo, TimedOut),

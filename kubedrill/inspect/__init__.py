@@ -18,6 +18,7 @@ from kubedrill.inspect.known import NAMES, kinds
 from kubedrill.inspect.model import Check, Component, ComponentFile, Flag, Gate, Source, Start
 from kubedrill.inspect.table import as_data, blocks
 from kubedrill.providers.nodes import filter_by_role
+from kubedrill.terminal.hints import name_flag
 
 __all__ = [
     "NAMES",
@@ -52,13 +53,13 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     if not nodes:
         raise NotFound(
             "the cluster has no nodes",
-            todo=[f"create them: kubedrill up --name {cluster.spec.name}"],
+            todo=[f"create them: kubedrill up{name_flag(cluster.spec.name)}"],
         )
     nodes_to_inspect = [candidate for candidate in nodes if candidate.role != "load-balancer"]
     if not nodes_to_inspect:
         raise NotFound(
             f"no component of Kubernetes runs on {nodes[0].name}",
-            todo=[f"see the other nodes: kubedrill components --name {cluster.spec.name}"],
+            todo=[f"see the other nodes: kubedrill components{name_flag(cluster.spec.name)}"],
         )
     inspected_nodes, api = gather.gather(
         nodes_to_inspect, filter_by_role(cluster.nodes, "control-plane")

@@ -14,6 +14,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
 from kubedrill.providers.base import Provider, Resizable
 from kubedrill.system import formats
+from kubedrill.terminal.hints import name_flag
 
 # A long operation. It is recorded before it begins and cleared when it ends, so that an
 # interruption is noticed. Its "subject" is what it works on: a checkpoint, a version or a node.
@@ -239,7 +240,9 @@ def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[
 def resume_command(name: str, task: Task, what: str) -> str:
     """Return the command that continues an interrupted task. `what` is the task's subject."""
     command = _TASKS[task].command.format(what)
-    return f"kubedrill {command} --name {name}"
+    deletes_data = task in ("restore", "remove-node")
+    flag = f" --name {name}" if deletes_data else name_flag(name)
+    return f"kubedrill {command}{flag}"
 
 
 def describe(name: str, task: Task, what: str) -> str:

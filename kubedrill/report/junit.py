@@ -18,7 +18,6 @@ from kubedrill.results.nights import CellResult
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
 from kubedrill.system.masking.masks import SECRETS
-from kubedrill.terminal.program_name import adapt_hints
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
 FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
@@ -226,4 +225,4 @@ def _format_step(step: Step) -> str:
 
 def _clean(text: str) -> str:
     """Make a text safe for XML, mask secrets, and adapt commands to the program's name."""
-    return FORBIDDEN.sub("\ufffd", SECRETS.in_text(adapt_hints(text)))
+    return FORBIDDEN.sub("\ufffd", SECRETS.in_text(text))

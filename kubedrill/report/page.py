@@ -31,7 +31,6 @@ from kubedrill.report.timeline import (
 from kubedrill.results import probe_names
 from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step, name_phase
 from kubedrill.system.masking.masks import SECRETS
-from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
@@ -148,9 +147,9 @@ def _environment() -> Environment:
 
 
 def _finish_text(value: object) -> object:
-    """Mask secrets, and adapt suggested commands to the name of the program."""
+    """Mask secrets."""
     # Skip Markup, a subclass of str: it holds scripts, which must match the policy's digests.
-    return SECRETS.in_text(adapt_hints(value)) if type(value) is str else value
+    return SECRETS.in_text(value) if type(value) is str else value
 
 
 def template(name: str) -> Template:

@@ -25,6 +25,7 @@ from kubedrill.providers.base import File, Node
 from kubedrill.runbooks import scheduled_jobs
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.system import parallel
+from kubedrill.terminal.hints import name_flag
 
 # kubedrill's working directory in each node, and in the runbook's container.
 HOME = "/var/lib/kubedrill-runbook"
@@ -204,7 +205,12 @@ def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
     if node.run(trial, check=False, timeout=cluster.limit(60)).status != 0:
         raise FaultRefused(
             f"the firewall of {node.name} does not return after a flush, so no runbook starts",
-            todo=[ClusterHint(f"see why: kubedrill exec {node.name} 'journalctl --unit {unit}'")],
+            todo=[
+                ClusterHint(
+                    f"see why: kubedrill exec{name_flag(cluster.spec.name)} {node.name} "
+                    f"'journalctl --unit {unit}'"
+                )
+            ],
         )
 
 

@@ -19,7 +19,6 @@ from kubedrill.scenario.fitting import new_cluster, rejections
 from kubedrill.scenario.fitting.rejections import Rejection
 from kubedrill.system import dry_run, locks
 from kubedrill.system.locks import lock_cluster
-from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
 
@@ -106,7 +105,6 @@ class Pool:
         existing, passed_over = self._find_existing(self._platform, drill)
         self._require_urls_elsewhere(drill, passed_over)
         if existing:
-            program_name.set_hinted_cluster(existing.spec.name)
             self._announce(drill, existing.spec.name, passed_over, is_new=False)
         elif passed_over and self._needs_services:
             raise self._build_rejection(drill, passed_over)
@@ -286,7 +284,6 @@ class Pool:
         # cluster.
         if not dry_run.is_on():
             self._created.append(name)
-        program_name.set_hinted_cluster(name)
         try:
             with self.console.folded_step(f"the cluster {name} is up"):
                 return up.up(

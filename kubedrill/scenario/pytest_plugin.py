@@ -21,7 +21,6 @@ from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
 from kubedrill.system import dry_run
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.system_errors import explain_error
-from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -269,9 +268,9 @@ class DrillItem(pytest.Item):
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         """Return only the reason of a failed drill: a traceback says nothing about a cluster."""
         if isinstance(excinfo.value, DrillFailed | DrillInconclusive):
-            text = adapt_hints(f"{type(excinfo.value).__doc__}\n{excinfo.value}")
+            text = f"{type(excinfo.value).__doc__}\n{excinfo.value}"
         elif isinstance(excinfo.value, KubedrillError):
-            text = adapt_hints(str(excinfo.value))
+            text = str(excinfo.value)
         else:
             text = str(super().repr_failure(excinfo, style))
         return SECRETS.in_text(text)
@@ -467,7 +466,7 @@ def pytest_runtest_makereport(
         item.user_properties += [
             ("verdict", verdict),
             ("cause", cause),
-            ("reason", adapt_hints(str(error))),
+            ("reason", str(error)),
         ]
     report = yield
     # pytest shows a failure in the setup phase as an error, which sets it apart from a failed

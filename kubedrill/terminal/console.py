@@ -19,7 +19,6 @@ from kubedrill.system import dry_run, endings, live_line
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.shell import format_command_line
 from kubedrill.terminal import terminal_text
-from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from rich.console import Console as RichConsole
@@ -214,7 +213,7 @@ class Console:
                 return
             self._printed_at = now
             prefix = f"{now - self._started:7.1f} s  "
-            _print(_OUT, self._terminal, adapt_hints(text), prefix)
+            _print(_OUT, self._terminal, text, prefix)
 
     @contextlib.contextmanager
     def keeping_log(self, file: Path) -> Iterator[None]:
@@ -238,7 +237,7 @@ class Console:
             contextlib.suppress(OSError),
             file.open("a", encoding="utf-8", errors="replace") as log,
         ):
-            log.write(f"{SECRETS.in_text(adapt_hints(text))}\n")
+            log.write(f"{SECRETS.in_text(text)}\n")
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
         """Print a command that runs in a node, unless it repeats the node's previous command."""
@@ -314,18 +313,18 @@ class Console:
     def line(self, text: str = "") -> None:
         """Print a line without a time."""
         self._printed_at = time.monotonic()
-        _print(_OUT, self._terminal, adapt_hints(text))
+        _print(_OUT, self._terminal, text)
 
     def next_commands(self, *rows: tuple[str, str]) -> None:
         """Print commands that the user may type next, each with a comment."""
-        width = max(len(adapt_hints(command)) for command, _ in rows)
+        width = max(len(command) for command, _ in rows)
         self.line("Next:")
         for command, comment in rows:
-            self.line(f"  {adapt_hints(command):{width}}  # {comment}")
+            self.line(f"  {command:{width}}  # {comment}")
 
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """Print a table. Cells wrap only if it is wider than the terminal."""
-        cells = [[SECRETS.in_text(adapt_hints(cell)) for cell in row] for row in rows]
+        cells = [[SECRETS.in_text(cell) for cell in row] for row in rows]
         has_header = any(columns)
         lines = [list(columns), *cells] if has_header else cells
         widths = _measure_columns(lines)
@@ -416,7 +415,7 @@ def raw(text: str) -> None:
 
 def note(text: str, style: str | None = None) -> None:
     """Print a line for a person on standard error, while a program reads the output."""
-    _print(_ERR, _terminal(_ERR), f"kubedrill: {adapt_hints(text)}", style=style or "")
+    _print(_ERR, _terminal(_ERR), f"kubedrill: {text}", style=style or "")
 
 
 def fail(error: KubedrillError) -> None:

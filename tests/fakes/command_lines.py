@@ -12,7 +12,6 @@ import pytest
 from invoke.collection import Collection
 
 from kubedrill.cli import main, tasks
-from kubedrill.terminal import program_name
 
 # The commands that ran, each with its flags.
 Ran = list[tuple[str, dict[str, Any]]]
@@ -32,7 +31,6 @@ def record_commands(monkeypatch: pytest.MonkeyPatch) -> Ran:
 
     for name, task in COMMANDS.items():
         monkeypatch.setattr(task, "body", make_recorder(name, task.body))
-    monkeypatch.setenv(program_name.VARIABLE, "yes")
     return calls
 
 

@@ -47,7 +47,7 @@ from kubedrill.remote import cluster as foreign
 from kubedrill.scenario import runner
 from kubedrill.system import dry_run, locks, paths, shell
 from kubedrill.system.shell import Result, TerminalExit
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE
+from kubedrill.terminal.hints import CLUSTER_VARIABLE
 
 STATES = (
     "missing",

@@ -22,6 +22,7 @@ from kubedrill.providers.record import Task, require_finished
 from kubedrill.system import dry_run
 from kubedrill.system.wait import Clock
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 # Called with nodes that are about to be removed with their disks. It raises to prevent that.
 Guard = Callable[[Sequence[Node]], None]
@@ -209,10 +210,10 @@ def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> 
     name = stored_spec.name
     commands = []
     if requested_spec.workers > stored_spec.workers:
-        commands.append(f"for one more, as often as needed: kubedrill add-node --name {name}")
+        commands.append(f"for one more, as often as needed: kubedrill add-node{name_flag(name)}")
     if requested_spec.control_planes > stored_spec.control_planes:
         commands.append(
-            f"for one more, as often as needed: kubedrill add-node --control-plane --name {name}"
+            f"for one more, as often as needed: kubedrill add-node --control-plane{name_flag(name)}"
         )
     return commands + _suggest_upgrade(requested_spec, stored_spec)
 
@@ -226,8 +227,10 @@ def _suggest_upgrade(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> l
     name = stored_spec.name
     next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
     if versions.number(versions.minor_of(version)) > versions.number(next_minor):
-        return [f"one minor version at a time: kubedrill upgrade --to {next_minor} --name {name}"]
-    return [f"for the newer version: kubedrill upgrade --to {version} --name {name}"]
+        return [
+            f"one minor version at a time: kubedrill upgrade --to {next_minor}{name_flag(name)}"
+        ]
+    return [f"for the newer version: kubedrill upgrade --to {version}{name_flag(name)}"]
 
 
 def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
+from kubedrill.terminal.hints import name_flag
 
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 # `kubeadm reset` removes all of these files. A node that still has any of them was not reset.
@@ -53,7 +54,7 @@ def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
                 todo=[
                     "if you moved /etc/kubernetes and /var/lib/kubelet away, move them back",
                     "or finish `kubeadm reset` on that node, then run: "
-                    f"kubedrill up --name {cluster}",
+                    f"kubedrill up{name_flag(cluster)}",
                 ],
             )
 

@@ -41,7 +41,7 @@ class _CommandBuilder:
     our_flags: Sequence[str]
     kubectl_flags: Sequence[str]
 
-    def invoke(self, command: str, *words: str) -> str:
+    def kubedrill(self, command: str, *words: str) -> str:
         return shlex.join(["kubedrill", command, *self.our_flags, *words])
 
     def kubectl(self, *words: str) -> str:
@@ -220,7 +220,7 @@ def _build_proof_commands(
     if disruption is Disruption.ROLLOUT or workload.kind == "DaemonSet":
         restart = ("rollout", "restart", workload.kind.lower(), workload.name)
         return [
-            commands.invoke("measure", "--service", workload.address()),
+            commands.kubedrill("measure", "--service", workload.address()),
             commands.kubectl("--namespace", workload.namespace, *restart),
         ]
     # If there is no node to drain, the drill would refuse to run.
@@ -232,7 +232,7 @@ def _build_proof_commands(
     # up.
     if placement.explain_pinning(workload, inventory, placement.HOST_LABEL):
         return []
-    return [commands.invoke("checkup", "--prove", str(workload))]
+    return [commands.kubedrill("checkup", "--prove", str(workload))]
 
 
 def _list_advice(
@@ -251,7 +251,7 @@ def _list_advice(
         flags = ["--namespace", namespace] if namespace else []
         flags += [f"--allow={text}" for text in gate.allowed]
         flags += [f"--accept={text}" for text in gate.accepted]
-        command = commands.invoke("checkup", *flags, "--patch", "FILE")
+        command = commands.kubedrill("checkup", *flags, "--patch", "FILE")
         yield f"to write the patches to a file: {command}"
     elif patch and problems:
         yield f"no change is safe to make for you, so {patch} is empty"

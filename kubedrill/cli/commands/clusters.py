@@ -30,8 +30,8 @@ from kubedrill.loading import spec_loader
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import dry_run, live_line, shell
 from kubedrill.system.paths import expand_home
-from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console, raw, several
+from kubedrill.terminal.hints import CLUSTER_VARIABLE, name_flag
 from kubedrill.terminal.terminal_text import printable
 
 
@@ -183,12 +183,10 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
     """
     file = Path(config) if config else None
     settings = spec_loader.load(file, convert_flags(flags), console.say)
-    variable = program_name.CLUSTER_VARIABLE
-    name = os.environ.get(variable)
+    name = os.environ.get(CLUSTER_VARIABLE)
     if name and "name" not in settings.model_fields_set:
-        valid_name = spec.load_mapping({"name": name}, source=f"${variable}").name
+        valid_name = spec.load_mapping({"name": name}, source=f"${CLUSTER_VARIABLE}").name
         settings = settings.model_copy(update={"name": valid_name})
-    program_name.set_hinted_cluster(settings.name)
     if settings.kind.is_pod:
         from kubedrill.remote.login import Login
 
@@ -204,8 +202,8 @@ def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
     nodes = several(len(bare_cluster.nodes), "node")
     console.say(f"{bare_cluster.spec.name} has {nodes}, on which kubeadm has not run yet")
     console.line("kubedrill course by-hand        # each step, from kubeadm init on")
-    console.line("kubedrill shell control-plane-1")
-    console.line("kubedrill course --check")
+    console.line(f"kubedrill shell control-plane-1{name_flag(bare_cluster.spec.name)}")
+    console.line(f"kubedrill course --check{name_flag(bare_cluster.spec.name)}")
 
 
 def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
@@ -230,10 +228,10 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     console.line()
     console.next_commands(
         ("kubectl get nodes", f"the context {user_config.PREFIX}{name} is current"),
-        ("kubedrill shell control-plane-1", "open a shell in a node"),
+        (f"kubedrill shell control-plane-1{name_flag(name)}", "open a shell in a node"),
         ("kubedrill scenario --list", "break it, and measure the downtime"),
         ("kubedrill course", "lessons, and broken clusters to repair"),
-        ("kubedrill down", "delete it"),
+        (f"kubedrill down --name {name}", "delete it"),
     )
 
 

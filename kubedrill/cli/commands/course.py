@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import difflib
-import os
 import random
+import shlex
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -35,7 +35,7 @@ from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
 from kubedrill.system import dry_run, live_line
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
+from kubedrill.terminal.hints import DEFAULT_CLUSTER, name_flag
 
 
 def course(
@@ -62,35 +62,29 @@ def course(
         lines = overview.format_start_page(
             list(labs.values()),
             practice.load_best_times(),
+            cluster_name,
             language,
             open_lab_name,
             is_unfinished=is_unfinished,
         )
     elif name not in page_names:
-        raise _build_no_page_error(name, page_names, labs.values())
+        raise _build_no_page_error(name, page_names, labs.values(), cluster_name)
     elif name in labs:
-        cluster_with_lab = cluster_name if name == open_lab_name else ""
-        lines = pages.format_report(labs[name], cluster_with_lab, language)
+        lines = pages.format_report(
+            labs[name], cluster_name, language, has_begun=name == open_lab_name
+        )
     elif name in curriculum.domains():
         lines = overview.format_labs_page(
-            list(labs.values()), practice.load_best_times(), language, name
+            list(labs.values()), practice.load_best_times(), cluster_name, language, name
         )
     elif name == overview.LESSONS_ARGUMENT:
         lines = syllabus.format_contents(lessons, language)
     else:
-        lines = _format_lesson(name, cluster_name, language)
+        lines = syllabus.format_lesson(syllabus.find_lesson(name), cluster_name, language)
     print_lines(console, lines)
 
 
-def _format_lesson(lesson_name: str, cluster_name: str, language: str) -> Iterator[str]:
-    lesson = syllabus.find_lesson(lesson_name)
-    # The lesson's commands need --name, unless the environment already selects this cluster.
-    if cluster_name != os.environ.get(CLUSTER_VARIABLE):
-        lesson = syllabus.adapt_to_cluster(lesson, cluster_name)
-    return syllabus.format_lesson(lesson, language)
-
-
-def list_labs(console: Console, domain: str | None, language: str) -> None:
+def list_labs(console: Console, name: str, domain: str | None, language: str) -> None:
     """Print the labs by domain, or those of one domain."""
     if domain and domain not in curriculum.domains():
         domains = f"domains: {', '.join(curriculum.domains())}"
@@ -98,7 +92,7 @@ def list_labs(console: Console, domain: str | None, language: str) -> None:
         raise InvalidSpec(f"there is no domain '{domain}'", evidence=[domains], todo=todo)
     language = syllabus.choose_language(language)
     lines = overview.format_labs_page(
-        catalogue.load_labs(), practice.load_best_times(), language, domain or ""
+        catalogue.load_labs(), practice.load_best_times(), name, language, domain or ""
     )
     print_lines(console, lines)
 
@@ -109,7 +103,7 @@ def print_lines(console: Console, lines: Iterable[str]) -> None:
 
 
 def _build_no_page_error(
-    name: str, page_names: list[str], labs: Iterable[CourseLab]
+    name: str, page_names: list[str], labs: Iterable[CourseLab], cluster_name: str
 ) -> InvalidSpec:
     """Return the error for an unknown page, with the labs of that topic or a similar name."""
     problem = f"there is no lesson or lab '{name}'"
@@ -119,7 +113,8 @@ def _build_no_page_error(
         problem += f"; this topic has the labs: {', '.join(labs_of_topic)}"
     elif guesses and name not in habits.ADVICE_BY_COURSE_WORD:
         problem += f"; did you mean '{guesses[0]}'?"
-    todo = habits.advise_course_flag(name, []) or ["see all labs: kubedrill course --list"]
+    advice = habits.advise_course_flag(name, shlex.split(name_flag(cluster_name)))
+    todo = advice or ["see all labs: kubedrill course --list"]
     return InvalidSpec(problem, todo=todo)
 
 
@@ -210,10 +205,10 @@ def _build_unfit_error(
 ) -> KubedrillError:
     if exam_flags:
         purpose = "an exam"
-        command = f"kubedrill course {exam_flags} --name {exam.OPEN_LAB_NAME}"
+        command = f"kubedrill course {exam_flags}{name_flag(exam.OPEN_LAB_NAME)}"
     else:
         purpose = f"the lab {lab.name}"
-        command = f"kubedrill course --break {lab.name} --name {lab.name}"
+        command = f"kubedrill course --break {lab.name}{name_flag(lab.name)}"
     return KubedrillError(
         f"{name} cannot be used for {purpose}: {obstacles[0]}",
         evidence=obstacles[1:],
@@ -261,9 +256,9 @@ def _require_no_exam(name: str) -> None:
         f"an exam is running in {name}: "
         "until it ends there are no hints, solutions, single checks or other labs",
         todo=[
-            f"see its tasks: kubedrill course --exam --name {name}",
-            f"{hand_in}: kubedrill course --exam --check --name {name}",
-            f"or give it up: kubedrill course --undo --name {name}",
+            f"see its tasks: kubedrill course --exam{name_flag(name)}",
+            f"{hand_in}: kubedrill course --exam --check{name_flag(name)}",
+            f"or give it up: kubedrill course --undo{name_flag(name)}",
         ],
     )
 
@@ -298,7 +293,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         console.line()
         if not all(has_passed for _, (has_passed, _) in results):
             console.line(pages.format_unsolved(language, results))
-            print_lines(console, pages.format_advice(lab, results, language, waited=wait))
+            print_lines(console, pages.format_advice(lab, results, name, language, waited=wait))
             return EXIT_STATUS[FAILED]
         # Read the progress again: hints and the solution change it without the lock.
         _, progress = _read_open_lab(name)
@@ -309,7 +304,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         practice.record_solved(progress)
     seconds = progress.solved - progress.since
     lines = pages.format_solved(
-        lab, seconds, progress.hints, outages, language, peeked=progress.peeked
+        lab, seconds, progress.hints, outages, name, language, peeked=progress.peeked
     )
     print_lines(console, lines)
     return EXIT_STATUS[PASSED]
@@ -416,7 +411,7 @@ def _read_progress(name: str) -> LabProgress:
     if progress is None:
         raise KubedrillError(
             f"no lab is open in the cluster '{name}'",
-            todo=[f"begin one: kubedrill course --break --name {name}"],
+            todo=[f"begin one: kubedrill course --break{name_flag(name)}"],
         )
     return progress
 
@@ -428,15 +423,15 @@ def _read_open_lab(name: str) -> tuple[CourseLab, LabProgress]:
     if not progress.is_clock_running:
         todo = [
             "if it was interrupted, run it again",
-            f"or clean up: kubedrill course --undo --name {name}",
+            f"or clean up: kubedrill course --undo{name_flag(name)}",
         ]
         raise KubedrillError(
             f"the last --break, --exam or --undo in {name} has not finished", todo=todo
         )
     if progress.lab == exam.OPEN_LAB_NAME:
         todo = [
-            f"see the result: kubedrill course --exam --check --name {name}",
-            "or: kubedrill course --solution NUMBER",
+            f"see the result: kubedrill course --exam --check{name_flag(name)}",
+            f"or: kubedrill course --solution NUMBER{name_flag(name)}",
         ]
         raise KubedrillError(f"the exam in {name} is handed in", todo=todo)
     return catalogue.find_lab(progress.lab), progress

@@ -8,8 +8,8 @@ from kubedrill.clusters.down import down as remove_cluster
 from kubedrill.clusters.down import list_all_clusters as list_removable_clusters
 from kubedrill.errors import NotFound
 from kubedrill.system import dry_run
-from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.hints import DEFAULT_CLUSTER
 
 
 def down(console: Console, name: str | None, *, ignore_not_found: bool = False) -> None:
@@ -27,7 +27,7 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
         advice = "see: kubedrill status"
         # The user probably gave no name, and meant the only cluster. `down` never guesses, so
         # suggest the command.
-        if len(existing) == 1 and name == program_name.DEFAULT_CLUSTER:
+        if len(existing) == 1 and name == DEFAULT_CLUSTER:
             advice = f"to delete it with all its data: kubedrill down --name {existing[0]}"
         raise NotFound(
             f"there is no cluster '{name}'",

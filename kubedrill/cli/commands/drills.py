@@ -32,6 +32,7 @@ from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.rejudge import rejudge
 from kubedrill.system import dry_run, live_line, locks, paths
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import printable
 
 # A glob for the date and time with which the name of a run's directory begins.
@@ -150,7 +151,7 @@ def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) ->
         raise KubedrillError(
             f"{error.what}, and some faults of {name} can only be undone while one does",
             evidence=[entry.fault for entry in entries],
-            todo=[f"kubedrill start --name {name}", f"then: kubedrill heal --name {name}"],
+            todo=[f"kubedrill start{name_flag(name)}", f"then: kubedrill heal --name {name}"],
         ) from None
 
 

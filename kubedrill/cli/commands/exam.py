@@ -19,13 +19,21 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console, raw
+from kubedrill.terminal.hints import name_flag
 
 # Up to 40 letters, digits, '.', '_' and '-', beginning with a letter or a digit.
 _SEED_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,39}")
 
 
 def require_valid_flags(
-    *, is_exam: bool, check: bool, seed: str, as_json: bool, lab: str | None, form: str = ""
+    name: str,
+    *,
+    is_exam: bool,
+    check: bool,
+    seed: str,
+    as_json: bool,
+    lab: str | None,
+    form: str = "",
 ) -> None:
     """Raise if the flags of `course` conflict with --exam, or need --exam and lack it.
 
@@ -35,11 +43,13 @@ def require_valid_flags(
     begins_exam = is_exam and not check and not lab
     if seed and not begins_exam:
         raise InvalidSpec(
-            "--seed chooses the tasks of a new exam", todo=["kubedrill course --exam --seed WORD"]
+            "--seed chooses the tasks of a new exam",
+            todo=[f"kubedrill course --exam --seed WORD{name_flag(name)}"],
         )
     if form and not begins_exam:
         raise InvalidSpec(
-            "--form chooses the form of a new exam", todo=["kubedrill course --exam --form repairs"]
+            "--form chooses the form of a new exam",
+            todo=[f"kubedrill course --exam --form repairs{name_flag(name)}"],
         )
     if form and form not in exam.MINUTES_BY_FORM:
         todo = [
@@ -49,22 +59,23 @@ def require_valid_flags(
         raise InvalidSpec(f"an exam has no form {form[:50]!r}", todo=todo)
     if as_json and not (is_exam and check):
         raise InvalidSpec(
-            "--json is for the result of an exam", todo=["kubedrill course --exam --check --json"]
+            "--json is for the result of an exam",
+            todo=[f"kubedrill course --exam --check --json{name_flag(name)}"],
         )
     if is_exam and lab:
-        _require_task_number(lab, check=check)
+        _require_task_number(name, lab, check=check)
     if seed and not _SEED_PATTERN.fullmatch(seed):
         raise InvalidSpec(
             f"{seed[:50]!r} is no seed", todo=["use up to 40 letters, digits, '.', '_' and '-'"]
         )
 
 
-def _require_task_number(argument: str, *, check: bool) -> None:
+def _require_task_number(name: str, argument: str, *, check: bool) -> None:
     """Raise unless the positional argument of `--exam` asks to show one task by its number."""
     if not argument.isdecimal():
-        todo = ["for a certain set: kubedrill course --exam --seed WORD"]
+        todo = [f"for a certain set: kubedrill course --exam --seed WORD{name_flag(name)}"]
         if argument in exam.MINUTES_BY_FORM:
-            todo = [f"for that form: kubedrill course --exam --form {argument}"]
+            todo = [f"for that form: kubedrill course --exam --form {argument}{name_flag(name)}"]
         raise InvalidSpec("an exam chooses its labs itself", todo=todo)
     if check:
         todo = ["to hand in all open tasks, leave the number out"]
@@ -121,7 +132,7 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
     open_exam = _read_exam(name)
     number = parse_task_number(open_exam, word)
     if not open_exam.has_ended and not _is_task_open(name, open_exam, number):
-        todo = [f"see the open task: kubedrill course --exam --name {name}"]
+        todo = [f"see the open task: kubedrill course --exam{name_flag(name)}"]
         raise InvalidSpec(
             f"task {number} is not open: this exam has one task after another", todo=todo
         )
@@ -140,7 +151,8 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
         is_last_task_open = _is_task_open(name, open_exam, len(open_exam.labs))
         if as_json and not (open_exam.has_ended or is_last_task_open):
             todo = [
-                f"hand in this task without --json: kubedrill course --exam --check --name {name}"
+                "hand in this task without --json: "
+                f"kubedrill course --exam --check{name_flag(name)}"
             ]
             raise InvalidSpec(
                 "the exam has no result before its last task; nothing was handed in", todo=todo
@@ -168,7 +180,7 @@ def _print_result(console: Console, ended_exam: Exam, name: str, language: str) 
     no_headings = ("", "", "")
     console.table(no_headings, list(exam_pages.list_domain_rows(ended_exam.result, language)))
     console.line()
-    print_lines(console, exam_pages.format_result(ended_exam, language))
+    print_lines(console, exam_pages.format_result(ended_exam, name, language))
 
 
 def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam) -> None:
@@ -205,6 +217,7 @@ def _read_exam(name: str) -> Exam:
     open_exam = exam.load_open_exam(name)
     if open_exam is None:
         raise KubedrillError(
-            f"no exam is open in {name}", todo=[f"begin one: kubedrill course --exam --name {name}"]
+            f"no exam is open in {name}",
+            todo=[f"begin one: kubedrill course --exam{name_flag(name)}"],
         )
     return open_exam

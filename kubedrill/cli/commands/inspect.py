@@ -14,6 +14,7 @@ from kubedrill.config.parts import fingerprint
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import live_line
 from kubedrill.terminal.console import Console, raw
+from kubedrill.terminal.hints import name_flag
 
 
 def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
@@ -41,7 +42,7 @@ def components(
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
             f"there is no component '{component}'{spec.did_you_mean(component, inspect.NAMES)}",
-            todo=["see all components: kubedrill components"],
+            todo=[f"see all components: kubedrill components{name_flag(name)}"],
         )
     platform = cluster.local_platform(console)
     named_cluster = cluster.attach(platform.provider, name)

@@ -23,6 +23,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers import record
 from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console, several
+from kubedrill.terminal.hints import name_flag
 
 
 def stop(console: Console, name: str) -> None:
@@ -31,7 +32,7 @@ def stop(console: Console, name: str) -> None:
             console.say(f"stopping the nodes deletes: {loss}")
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
-    console.say(f"{name} is {state}; start it with: kubedrill start --name {name}")
+    console.say(f"{name} is {state}; start it with: kubedrill start{name_flag(name)}")
 
 
 def start(console: Console, name: str) -> None:
@@ -53,7 +54,7 @@ def pause(console: Console, name: str) -> None:
         if not has_changed and "paused" not in lifecycle.states(target).values():
             lifecycle.require_running(target)
     state = "paused" if has_changed else "already paused"
-    console.say(f"{name} is {state}; resume it with: kubedrill resume --name {name}")
+    console.say(f"{name} is {state}; resume it with: kubedrill resume{name_flag(name)}")
 
 
 def resume(console: Console, name: str) -> None:
@@ -285,7 +286,7 @@ def run_registry(console: Console, name: str, source: str, upstream: str) -> Non
                 registry = registries.lab_registry(target.nodes, console.say, binary)
             console.say(
                 f"the registry is at {registry.url}; push images to it with: "
-                f"kubedrill load IMAGE --registry --name {name}"
+                f"kubedrill load IMAGE --registry{name_flag(name)}"
             )
 
 

@@ -16,7 +16,6 @@ from kubedrill.loading.spec_loader import load as load_spec
 from kubedrill.remote import doctor, hosting, rights
 from kubedrill.remote.login import Login
 from kubedrill.terminal.console import Console, note, raw
-from kubedrill.terminal.program_name import adapt_hints
 
 
 def examine(console: Console, context: str, kubeconfig: str, *, allow: str, as_json: bool) -> int:
@@ -54,7 +53,7 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
         document = json.dumps([asdict(finding) for finding in findings], indent=1)
-        raw(adapt_hints(document) + "\n")
+        raw(document + "\n")
     else:
         rows = [
             (finding.verdict, _name_subject(finding), finding.found, finding.follows)

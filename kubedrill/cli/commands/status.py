@@ -13,7 +13,7 @@ from kubedrill.clusters.health import outage
 from kubedrill.clusters.health.status import ANSWERS, ClusterStatus, cluster_status, without_address
 from kubedrill.errors import KubedrillError
 from kubedrill.terminal.console import Console, fail, raw
-from kubedrill.terminal.program_name import adapt_hints
+from kubedrill.terminal.hints import name_flag
 
 
 class _StatusReport(NamedTuple):
@@ -47,7 +47,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     statuses = [report.status for report in reports]
     if as_json:
         document = json.dumps([_describe_for_json(status) for status in statuses], indent=1)
-        raw(adapt_hints(document, keep_names=True) + "\n")
+        raw(document + "\n")
     elif not cluster_names:
         console.line("there is no cluster; create one with: kubedrill up")
     else:
@@ -84,7 +84,8 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
     # During a lab, advice on repairs would give away the solution.
     if fault_journals.has_lab(status.name):
         console.line(
-            f"a lab is open here, for you to repair: kubedrill course --check --name {status.name}"
+            "a lab is open here, for you to repair: "
+            f"kubedrill course --check{name_flag(status.name)}"
         )
     else:
         for line in _list_next_steps(status):
@@ -92,7 +93,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
     _print_remarks(console, status)
     if pending_services:
         console.line(f"without an address: {', '.join(pending_services)}")
-        console.line(f"to give them one: kubedrill up --load-balancer --name {status.name}")
+        console.line(f"to give them one: kubedrill up --load-balancer{name_flag(status.name)}")
 
 
 def _print_remarks(console: Console, status: ClusterStatus) -> None:
@@ -139,9 +140,9 @@ def _list_next_steps(status: ClusterStatus) -> list[str]:
     if status.has_version_advice:
         return lines
     if status.reset or unregistered:
-        lines.append(f"repair the cluster: kubedrill up --name {status.name}")
+        lines.append(f"repair the cluster: kubedrill up{name_flag(status.name)}")
     elif status.api != ANSWERS and not status.has_api_advice:
         lines.append(
-            f"if it is not starting just now, repair it: kubedrill up --name {status.name}"
+            f"if it is not starting just now, repair it: kubedrill up{name_flag(status.name)}"
         )
     return lines

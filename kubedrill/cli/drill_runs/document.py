@@ -19,7 +19,6 @@ from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import raw
-from kubedrill.terminal.program_name import adapt_hints
 
 # The version of the JSON format.
 SCHEMA = 1
@@ -77,7 +76,7 @@ def print_document(command: str, ledger: Ledger, ending: BaseException | None) -
     if ledger.comparison:
         document["comparison"] = _read_json(ledger.comparison)
     if isinstance(ending, dry_run.Stopped):
-        document["plan"] = _adapt_commands([ending.change, *ending.details])
+        document["plan"] = [ending.change, *ending.details]
     raw(json.dumps(document, indent=1) + "\n")
 
 
@@ -113,15 +112,10 @@ def _build_error(
     todo: Sequence[str] = (),
 ) -> dict[str, Any]:
     return {
-        "message": adapt_hints(message),
-        "evidence": _adapt_commands(evidence),
-        "advice": _adapt_commands(todo),
+        "message": message,
+        "evidence": list(evidence),
+        "advice": list(todo),
     }
-
-
-def _adapt_commands(lines: Sequence[str]) -> list[str]:
-    """Adapt the commands suggested in lines to the name of the program that the user ran."""
-    return [adapt_hints(line, keep_names=True) for line in lines]
 
 
 def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
@@ -136,7 +130,7 @@ def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
         entry["run"] = outcome.run_number
     return entry | {
         "verdict": outcome.verdict,
-        "reason": adapt_hints(outcome.reason, keep_names=True),
+        "reason": outcome.reason,
         "cause": outcome.cause,
         "page": str(page.absolute()) if page else None,
         "junit": str(junit.absolute()) if junit else None,

@@ -7,6 +7,5 @@
 from kubedrill.cli import catalogue, invoke  # noqa: F401
 
 _COMMANDS = catalogue.collect(__name__, __path__)
-catalogue.require_known_to_hints(_COMMANDS.values())
 globals().update(_COMMANDS)
 __all__ = sorted(_COMMANDS)

@@ -6,6 +6,7 @@ from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import NAME_HELP, UNNAMED, MayNameLesson, console, task
+from kubedrill.terminal.hints import name_flag
 
 
 @task(
@@ -106,11 +107,12 @@ def course(
     # These flags exclude each other, except that `--exam --check` hands in an exam.
     course_commands.require_at_most_one_mode(break_, hint, check or exam, solution, undo, list)
     exam_commands.require_valid_flags(
-        is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form
+        name, is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form
     )
     if wait and (exam or not check):
         raise InvalidSpec(
-            "--wait is for the checks of a lab", todo=["kubedrill course --check --wait"]
+            "--wait is for the checks of a lab",
+            todo=[f"kubedrill course --check --wait{name_flag(name)}"],
         )
     if exam and check:
         return exam_commands.hand_in(console(), name, language, as_json=json)
@@ -119,7 +121,7 @@ def course(
     elif exam:
         exam_commands.begin(console(), name, seed, language, form)
     elif list:
-        course_commands.list_labs(console(), lesson, language)
+        course_commands.list_labs(console(), name, lesson, language)
     elif break_:
         course_commands.begin(console(), name, lesson, language)
     elif hint:

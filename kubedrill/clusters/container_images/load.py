@@ -133,7 +133,8 @@ def _export_from_docker(docker: Docker, image: str, new_name: str) -> Iterator[A
     names = [*_to_full_names(docker.image_names(image)), *pinned_names]
     if not new_name and not names:
         raise InvalidSpec(
-            f"the image {image} has no name", todo=[f"name it: kubedrill load {image} --as NAME"]
+            f"the image {image} has no name",
+            todo=["name it: give `kubedrill load` the flag --as NAME"],
         )
     if not new_name:
         # Use the name that the user typed. If the user typed an ID, use the image's first name.
@@ -197,7 +198,7 @@ def require_one_name(archive: Archive) -> None:
         raise InvalidSpec(
             "a registry takes one name at a time",
             evidence=[f"names: {', '.join(archive.names)}"],
-            todo=["choose one: kubedrill load IMAGE --registry --as NAME"],
+            todo=["choose one: give `kubedrill load` the flag --as NAME"],
         )
 
 

@@ -29,6 +29,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES, CheckpointStore, Node, Pr
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import parallel, paths
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 _T = TypeVar("_T")
 # Safety margin in seconds when a layer's age is compared with a checkpoint's age, because the two
@@ -113,7 +114,7 @@ def copy_to_new_nodes(
             reason = error.what if isinstance(error, KubedrillError) else error.strerror
             console.say(f"{title} could not be copied to {target_names}: {reason}")
             console.say(
-                f"to load it again: kubedrill load {shlex.quote(title)} --name {cluster_name}"
+                f"to load it again: kubedrill load {shlex.quote(title)}{name_flag(cluster_name)}"
             )
 
 

@@ -12,6 +12,7 @@ from kubedrill.clusters.data.node_data import Data, Survey
 from kubedrill.clusters.health import outage
 from kubedrill.providers.base import Node, Provider
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 
 @dataclass(frozen=True)
@@ -77,7 +78,7 @@ class LeavingData:
         """
         candidates = [*used_volumes, *survey.host_paths(self.node_name)]
         data_on_disk = [data for data in candidates if data.in_use and not self._is_on_host(data)]
-        up_command = f"kubedrill up --name {self.cluster.spec.name}"
+        up_command = f"kubedrill up{name_flag(self.cluster.spec.name)}"
         advice = f"to replace the node, with its PersistentVolumes: {up_command}"
         self._require_allowed(data_on_disk, [advice])
         self.console.say(

@@ -28,6 +28,7 @@ from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.storage import salvage
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import printable
 
 # Seconds that `status` waits for a node.
@@ -150,7 +151,7 @@ def _find_loss(
         return None
     advice = (
         f"replace the node, which restores the volume if {engine.name()} still has the disk: "
-        f"kubedrill up --name {cluster_name}"
+        f"kubedrill up{name_flag(cluster_name)}"
     )
     return LostClaim(
         volume.claim, volume.name, first_node, f"the node {first_node} is missing", (advice,)

@@ -20,6 +20,7 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES_ROLES, Node, names
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import printable
 
 # The flag with which the user allows the deletion.
@@ -325,8 +326,8 @@ def suggest_backup(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
     advice = []
     if node.state() != "running":
-        advice.append(f"start the node: kubedrill start --name {cluster}")
-    command = f"kubedrill exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
+        advice.append(f"start the node: kubedrill start{name_flag(cluster)}")
+    command = f"kubedrill exec{name_flag(cluster)} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
     advice.append(f"to save a directory: {command}")
     return advice
 

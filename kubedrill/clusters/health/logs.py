@@ -60,7 +60,7 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
         raise KubedrillError(
             f"cannot write logs to {folder}",
             evidence=[str(error)],
-            todo=["choose another directory: kubedrill logs --out DIRECTORY"],
+            todo=["choose another directory: --out DIRECTORY"],
         ) from error
     problems = parallel.each(lambda node: _collect(node, folder / node.name), nodes, limit=4)
     return list(itertools.chain.from_iterable(problems))

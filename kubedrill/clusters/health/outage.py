@@ -14,6 +14,7 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.system import parallel
+from kubedrill.terminal.hints import name_flag
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -78,7 +79,7 @@ def require_no_reset(cluster: Cluster) -> None:
     if reset_names:
         raise Hopeless(
             f"`kubeadm reset` ran on {', '.join(reset_names)}",
-            todo=[ClusterHint(f"repair the cluster: kubedrill up --name {cluster.spec.name}")],
+            todo=[ClusterHint(f"repair the cluster: kubedrill up{name_flag(cluster.spec.name)}")],
         )
 
 
@@ -106,7 +107,7 @@ def find_expired_certificates(cluster: Cluster) -> Hopeless | None:
     return Hopeless(
         f"certificates of {cluster.spec.name} have expired, the first one on {first_expiry}",
         evidence=certificates.describe_expired(expired_by_node),
-        todo=[ClusterHint(f"renew them: kubedrill start --name {cluster.spec.name}")],
+        todo=[ClusterHint(f"renew them: kubedrill start{name_flag(cluster.spec.name)}")],
     )
 
 
@@ -171,11 +172,11 @@ def _suggest_remedies(name: str, states: Mapping[str, str], member_count: int) -
     if len(states) < member_count:
         return [
             ClusterHint(
-                f"replace the missing nodes, or see what is left: kubedrill up --name {name}"
+                f"replace the missing nodes, or see what is left: kubedrill up{name_flag(name)}"
             )
         ]
     if {"stopped", "paused"} & set(states.values()):
-        return [ClusterHint(f"start the others: kubedrill start --name {name}")]
+        return [ClusterHint(f"start the others: kubedrill start{name_flag(name)}")]
     node = next(
         node for node, state in states.items() if state not in (_MEMBER_RUNS, _MEMBER_STARTS)
     )
@@ -188,4 +189,4 @@ def _suggest_remedies(name: str, states: Mapping[str, str], member_count: int) -
 def suggest_etcd_log(cluster: str, node: str) -> str:
     """Return the advice for a member of etcd that does not run."""
     log = "/var/log/pods/kube-system_etcd-*/etcd/*.log"
-    return ClusterHint(f"see why: kubedrill exec --name {cluster} {node} 'tail {log}'")
+    return ClusterHint(f"see why: kubedrill exec{name_flag(cluster)} {node} 'tail {log}'")

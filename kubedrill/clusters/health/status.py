@@ -23,6 +23,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.metadata import describe_unfinished_restore
 from kubedrill.providers.record import describe, resume_command
 from kubedrill.system import parallel
+from kubedrill.terminal.hints import name_flag
 
 # Time limit for one response of the API or a node.
 _RESPONSE_SECONDS = 5
@@ -362,7 +363,7 @@ def _explain_stopped_endpoint(cluster: Cluster, states: Mapping[str, str]) -> st
     are_all_alike = set(states.values()) == {state}
     description = state if are_all_alike else f"{endpoint_node} is {state}"
     command = "resume" if state == "paused" else "start"
-    return f"{description} (run: kubedrill {command} --name {cluster.spec.name})"
+    return f"{description} (run: kubedrill {command}{name_flag(cluster.spec.name)})"
 
 
 def _describe_node_object(role: str, node: NodeSnapshot | None) -> str:

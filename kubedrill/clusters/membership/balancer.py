@@ -27,6 +27,7 @@ from kubedrill.providers.record import LOCALHOST, ClusterRecord
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 # Seconds until HAProxy has read its new configuration.
 _RELOAD_SECONDS = 10
@@ -108,7 +109,8 @@ def record_without(stored: ClusterRecord) -> ClusterRecord:
         raise InvalidSpec(
             f"{name} was created with several control planes, and must keep two of them",
             todo=[
-                f"if the second control plane is stopped, start it: kubedrill start --name {name}",
+                "if the second control plane is stopped, start it: "
+                f"kubedrill start{name_flag(name)}",
                 f"if it is missing, restore a checkpoint: kubedrill restore NAME --name {name}",
                 f"or remove the cluster: kubedrill down --name {name}",
             ],

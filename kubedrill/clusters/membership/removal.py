@@ -28,6 +28,7 @@ from kubedrill.providers.nodes import await_api_server, filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 _DRAIN_FLAGS = ["--ignore-daemonsets", "--delete-emptydir-data", "--force"]
 _DRAIN_SECONDS = 120
@@ -263,7 +264,7 @@ def _require_other_control_planes(cluster: Cluster, new_spec: ClusterSpec) -> No
             f"other control planes of {new_spec.name} are missing; nothing was changed",
             evidence=[f"missing: {', '.join(missing_names)}"],
             todo=[
-                f"create them again first: kubedrill up --name {new_spec.name}",
+                f"create them again first: kubedrill up{name_flag(new_spec.name)}",
                 f"or restore a checkpoint: kubedrill restore NAME --name {new_spec.name}",
             ],
         )

@@ -26,6 +26,7 @@ from kubedrill.providers.base import Provider, ProviderHooks
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 MAX_CONTROL_PLANES = 5
 # {role: the field of ClusterSpec with the number of such nodes}.
@@ -232,7 +233,7 @@ def _advise_repair(cluster: Cluster, key: str) -> str:
         return ""
     # `start` refuses a cluster that lacks any node.
     command = "up" if len(cluster.nodes) < spec.count_nodes() else "start"
-    return f"{key} is {state}; bring it back: kubedrill {command} --name {spec.name}"
+    return f"{key} is {state}; bring it back: kubedrill {command}{name_flag(spec.name)}"
 
 
 def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
@@ -271,7 +272,7 @@ def _require_removable(spec: ClusterSpec, key: str, role: str, number: str, coun
     if role == "worker" and count == 1:
         raise InvalidSpec(
             f"{key} is the last worker: CoreDNS cannot run on control planes",
-            todo=[f"add another first: kubedrill add-node --name {spec.name}"],
+            todo=[f"add another first: kubedrill add-node{name_flag(spec.name)}"],
         )
     if number != str(count):
         raise InvalidSpec(

@@ -19,6 +19,7 @@ from kubedrill.errors import Hopeless, KubedrillError, NotFound
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 
 def require_no_data(
@@ -42,7 +43,7 @@ def require_no_data(
         node_data.require_allowed(
             node_data.list_data_on_disk(spec, node, survey),
             f"creating {node.name} again, whose join is unfinished,",
-            f"kubedrill up --name {spec.name}",
+            f"kubedrill up{name_flag(spec.name)}",
             console,
             allowed=may_delete,
             todo=node_data.suggest_backup(spec.name, node),

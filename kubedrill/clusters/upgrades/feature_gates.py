@@ -25,6 +25,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.terminal.hints import name_flag
 
 KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy")
@@ -219,13 +220,13 @@ def suggest_removal(settings: Sequence[Setting], cluster: str) -> list[str]:
     if config_maps:
         get = f"kubectl -n kube-system get configmap {' '.join(config_maps)} -o yaml"
         script = f"{get} | {remove_gates} | kubectl replace -f -"
-        command = f'kubedrill exec control-plane-1 "{script}" --name {cluster}'
+        command = f'kubedrill exec control-plane-1 "{script}"{name_flag(cluster)}'
         todo.append(f"remove them from the cluster's configuration: {command}")
     node_files = {(setting.node.name, setting.place) for setting in settings if setting.node}
     for node, place in sorted(node_files):
         todo.append(
             f"remove them from {place} of {node}: "
-            f'kubedrill exec {node} "{remove_gates} -i {place}" --name {cluster}'
+            f'kubedrill exec {node} "{remove_gates} -i {place}"{name_flag(cluster)}'
         )
     return todo
 

@@ -50,6 +50,7 @@ from kubedrill.system import dry_run, paths
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 from kubedrill.twin.running.edited_files import KUBELET_PATCH
 
 # Marker file in a node: kubeadm has finished its part for that version.
@@ -66,7 +67,7 @@ _KEEP_FILES = (
 )
 
 
-def target_version(there: str, to: str) -> str:
+def target_version(there: str, to: str, cluster: str) -> str:
     """Parse the version that the user wants to upgrade to, and raise if kubeadm cannot get there.
 
     Args:
@@ -81,7 +82,8 @@ def target_version(there: str, to: str) -> str:
         wanted = versions.parse_wanted(to)
     except ValueError as error:
         raise InvalidSpec(
-            f"{error}; nothing was changed", todo=["write: kubedrill upgrade --to 1.37"]
+            f"{error}; nothing was changed",
+            todo=[f"write: kubedrill upgrade --to 1.37{name_flag(cluster)}"],
         ) from None
     current_version = there
     current_minor = versions.minor_of(current_version)
@@ -95,13 +97,16 @@ def target_version(there: str, to: str) -> str:
             evidence=[
                 "kubeadm upgrades to the same or the next minor version; nothing was changed"
             ],
-            todo=["restore a checkpoint from before the upgrade: kubedrill restore NAME"],
+            todo=[
+                "restore a checkpoint from before the upgrade: "
+                f"kubedrill restore NAME --name {cluster}"
+            ],
         )
     if not versions.covers(current_minor, wanted) and not versions.covers(next_minor, wanted):
         raise InvalidSpec(
             f"from Kubernetes {current_version} to {to} is more than one minor version",
             evidence=["kubeadm upgrades one minor version at a time; nothing was changed"],
-            todo=[f"first: kubedrill upgrade --to {next_minor}"],
+            todo=[f"first: kubedrill upgrade --to {next_minor}{name_flag(cluster)}"],
         )
     return wanted
 
@@ -145,7 +150,7 @@ def upgrade(
         return cluster
     for warning in versions.warn_if_untested(wanted_version):
         console.say(warning)
-    command = f"kubedrill upgrade --to {wanted_version} --name {name}"
+    command = f"kubedrill upgrade --to {wanted_version}{name_flag(name)}"
     retry_command = f"{command} {node_data.DELETE_DATA_FLAG}" if delete_data else command
     steps = _UpgradeSteps(cluster, console, stay, retry_command)
 
@@ -201,7 +206,7 @@ def _require_upgradable(cluster: Cluster) -> None:
 
 def _resolve_target(cluster: Cluster, current_version: str, typed_version: str) -> str:
     """Return the version to upgrade to. An interrupted upgrade keeps its own target."""
-    wanted_version = target_version(current_version, typed_version)
+    wanted_version = target_version(current_version, typed_version, cluster.spec.name)
     if cluster.has_unfinished_upgrade:
         interrupted_target = versions.exact(cluster.upgrading)
         if not versions.covers(wanted_version, interrupted_target):
@@ -361,7 +366,7 @@ class _UpgradeSteps:
             # A half-upgraded cluster takes no new nodes.
             todo.append(f"restore a checkpoint: kubedrill restore NAME --name {spec.name}")
         elif has_missing_nodes:
-            todo.append(f"create them: kubedrill up --name {spec.name}")
+            todo.append(f"create them: kubedrill up{name_flag(spec.name)}")
         raise KubedrillError(
             f"{spec.name} is not ready for an upgrade; nothing was changed",
             evidence=[f"not Ready: {', '.join(unready_names) or 'missing nodes'}"],

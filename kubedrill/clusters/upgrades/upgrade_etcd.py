@@ -20,6 +20,7 @@ from kubedrill.providers.metadata import has_file
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, Clock, until
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 # Marker file on an etcd node: its kubelet has this version, and etcd was healthy afterwards.
 DONE = "/var/lib/kubedrill/kubelet-of-{version}"
@@ -70,7 +71,7 @@ class EtcdNodes:
             raise KubedrillError(
                 f"etcd of {self.cluster} is not ready for an upgrade; nothing was changed",
                 evidence=[error.what, *error.evidence],
-                todo=[f"see: kubedrill components --name {self.cluster}"],
+                todo=[f"see: kubedrill components{name_flag(self.cluster)}"],
             ) from error
 
     def upgrade(self, version: str, install: Callable[[Node], None]) -> None:
@@ -97,8 +98,8 @@ class EtcdNodes:
             node.write([File(marker, "")])
 
     def _add_advice(self, error: TimedOut, version: str) -> TimedOut:
-        command = f"kubedrill upgrade --to {versions.minor_of(version)} --name {self.cluster}"
-        todo = [f"see: kubedrill components --name {self.cluster}", f"then continue: {command}"]
+        command = f"kubedrill upgrade --to {versions.minor_of(version)}{name_flag(self.cluster)}"
+        todo = [f"see: kubedrill components{name_flag(self.cluster)}", f"then continue: {command}"]
         return TimedOut(error.what, evidence=error.evidence, todo=todo)
 
     def _replace_kubelet(self, node: Node, install: Callable[[Node], None]) -> None:

@@ -13,7 +13,7 @@ from kubedrill.config.node_settings import may_kubelet_set
 _UNSUPPORTED_REASONS = {
     "env": "nodes get no environment variables",
     "kubeAPI": "kubedrill chooses the address and port of the API",
-    "registries": "set up registries with: kubedrill registry",
+    "registries": "set up registries with `kubedrill registry`",
 }
 # {k3s flag that passes a flag on to a component: kubedrill's name for the component}
 _COMPONENTS = {

@@ -32,7 +32,7 @@ _KIND_DEFAULTS = {
 _UNSUPPORTED_REASONS = {
     "apiServerAddress": "kubedrill chooses the address of the API",
     "apiServerPort": "the API gets a free port",
-    "containerdConfigPatches": "set up registries with: kubedrill registry",
+    "containerdConfigPatches": "set up registries with `kubedrill registry`",
     "kubeProxyMode": "use iptables or nftables",
 }
 

@@ -26,9 +26,9 @@ _UNSUPPORTED_REASONS = {
     "CNI": (
         "flannel is installed; for another network plugin, use --cni=false and install it yourself"
     ),
-    "InsecureRegistry": "set up registries with: kubedrill registry",
-    "insecure-registry": "set up registries with: kubedrill registry",
-    "RegistryMirror": "set up registries with: kubedrill registry",
+    "InsecureRegistry": "set up registries with `kubedrill registry`",
+    "insecure-registry": "set up registries with `kubedrill registry`",
+    "RegistryMirror": "set up registries with `kubedrill registry`",
     "ExposedPorts": "write ports below nodes",
     "ContainerVolumeMounts": f"write mounts below nodes; {VOLUME_DATA_WARNING}",
     "MountString": f"write mounts below nodes; {VOLUME_DATA_WARNING}",

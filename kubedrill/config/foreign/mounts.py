@@ -24,20 +24,20 @@ VOLUME_DATA_WARNING = (
     "`kubedrill down` deletes the data of PersistentVolumes, "
     f"unless a directory is mounted at {VOLUME_DIRECTORY}"
 )
-_REGISTRY_ADVICE = "set up registries with: kubedrill registry"
+_REGISTRY_ADVICE = "set up registries with `kubedrill registry`"
 # Paths that k3s reads and kubedrill's nodes do not, each with advice on what to do instead.
 _READ_BY_K3S = {
     f"{_K3S_DATA}/server/manifests": (
         "nodes apply no manifests; when the cluster is up: kubectl apply -f {host}"
     ),
     f"{_K3S_DATA}/agent/images": (
-        "nodes import no images; load each archive with: kubedrill load FILE"
+        "nodes import no images; load each archive with `kubedrill load`"
     ),
     f"{_K3S_DATA}/agent/etc/containerd": (
         f"containerd has kubedrill's configuration; {_REGISTRY_ADVICE}"
     ),
     f"{_K3S_DATA}/agent/containerd": (
-        "containerd keeps images on the node's own disk; for a cache: kubedrill registry"
+        "containerd keeps images on the node's own disk; for a cache, use `kubedrill registry`"
     ),
     "/etc/rancher/k3s/registries.yaml": _REGISTRY_ADVICE,
     "/etc/rancher/k3s/config.yaml": "nodes do not run k3s",

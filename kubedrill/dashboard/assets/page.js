@@ -215,7 +215,7 @@ const drawState = () => {
   }
   if (connection.lost) {
     [word, kind] = ["dashboard ended", "bad"];
-    notices.unshift(["bad", `The dashboard has not responded since ${clock(connection.lost)}. All data below is from that time. Restart the dashboard with: kubedrill dashboard`]);
+    notices.unshift(["bad", `The dashboard has not responded since ${clock(connection.lost)}. All data below is from that time. Start it again in your terminal.`]);
   }
   document.body.classList.toggle("stale", Boolean(connection.lost));
   fill(byId("notices"), notices, ([, text]) => text, ([level, text]) => make("p", { kind: `notice ${level}`, text }));

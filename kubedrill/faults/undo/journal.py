@@ -100,6 +100,10 @@ class Journal:
         self.folder = folder
         self.owner = owner
 
+    @property
+    def cluster(self) -> str:
+        return self.folder.name
+
     @classmethod
     def of(cls, cluster: str) -> Journal:
         """Return the journal of the named cluster, with the current process as the owner."""

@@ -336,7 +336,7 @@ def _index_by_full_name(source: Path, images: Sequence[_Image], new_name: str) -
     if unnamed and image_count == 1:
         raise InvalidSpec(
             f"the image in {source} has no name",
-            todo=[f"name it: kubedrill load {source} --as NAME"],
+            todo=["name it: give `kubedrill load` the flag --as NAME"],
         )
     if unnamed:
         raise InvalidSpec(

@@ -123,7 +123,7 @@ def not_a_build_error(location: str) -> KubedrillError:
         f"{location} is not a saved build; nothing was changed",
         todo=[
             "create one with: kubedrill build --save FILE.tar",
-            "to load an image into a cluster instead: kubedrill load IMAGE",
+            "to load an image into a cluster instead, use `kubedrill load`",
         ],
     )
 

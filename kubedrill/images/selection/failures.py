@@ -9,7 +9,6 @@ import time
 
 from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, KubedrillError
 from kubedrill.system import paths, system_errors
-from kubedrill.terminal.program_name import adapt_hints
 
 # The errors after which the next base or source is tried. Python's own errors are included, because
 # a download site may send anything, which is then unpacked and parsed.
@@ -35,7 +34,7 @@ def log_failure(error: Exception) -> str:
     with contextlib.suppress(OSError), log.open("a") as opened:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
         # Commands in the text get the name under which kubedrill was started.
-        opened.write(f"== {timestamp}\n{adapt_hints(_describe_fully(error))}\n\n")
+        opened.write(f"== {timestamp}\n{_describe_fully(error)}\n\n")
         return f"{_summarize(error)} (log: {log})"
     return _summarize(error)  # the log could not be written
 

@@ -17,6 +17,7 @@ from yaml.nodes import MappingNode, Node
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_files, kubeconfig_yaml
+from kubedrill.terminal.hints import name_flag
 
 PREFIX = "kubedrill-"
 # Name of the kubeconfig extension in which a context stores its history, the newest context first.
@@ -350,8 +351,8 @@ def _bad_admin_conf_error(name: str, why: str) -> KubedrillError:
         f"the admin.conf for {name} cannot be used",
         evidence=[why],
         todo=[
-            "see the file: kubedrill exec control-plane-1 'cat /etc/kubernetes/admin.conf' "
-            f"--name {name}"
+            "see the file: kubedrill exec control-plane-1 'cat /etc/kubernetes/admin.conf'"
+            f"{name_flag(name)}"
         ],
     )
 

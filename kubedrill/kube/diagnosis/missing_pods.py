@@ -14,6 +14,7 @@ from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnaps
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import Clock, until
+from kubedrill.terminal.hints import name_flag
 
 # Seconds for one call of `kubectl rollout status`, which itself waits for the rollout's end.
 _ROLLOUT_SECONDS = 5
@@ -165,7 +166,7 @@ class MissingPods:
             todo.append(
                 ClusterHint(
                     "remove pods that request the room, or add a node: "
-                    f"kubedrill add-node --name {self.cluster}"
+                    f"kubedrill add-node{name_flag(self.cluster)}"
                 )
             )
         error_class = Hopeless if is_hopeless else KubedrillError

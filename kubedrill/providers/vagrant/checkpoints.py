@@ -19,6 +19,7 @@ from kubedrill.host import facts
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.spec import Vm, VmCluster, from_json
+from kubedrill.terminal.hints import name_flag
 
 _PREFIX = "checkpoint-"
 
@@ -50,7 +51,7 @@ class CheckpointFiles:
 
     def cluster(self) -> VmCluster:
         """Return the description of the cluster as it was saved."""
-        return from_json(self.index.read_text())
+        return from_json(self.index.read_text(), self.cluster_directory.name)
 
     def summary(self) -> Checkpoint:
         """Return the checkpoint's name, time, nodes, size and network."""
@@ -94,7 +95,7 @@ class CheckpointFiles:
             raise KubedrillError(
                 f"{cluster.name} cannot be saved while nodes are running",
                 evidence=running,
-                todo=[f"run: kubedrill stop --name {cluster.name}"],
+                todo=[f"run: kubedrill stop{name_flag(cluster.name)}"],
             )
 
     def _write_index(self, cluster: VmCluster) -> None:

@@ -27,6 +27,7 @@ from kubedrill.providers.vagrant.vagrant_cli import Machines
 from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import Clock, until
+from kubedrill.terminal.hints import name_flag
 
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
 # gives one service.
@@ -299,5 +300,5 @@ class VagrantNode(NamedNode):
             raise NoAnswer(
                 f"the node {self.name} is running but does not respond",
                 evidence=error.evidence,
-                todo=["see: kubedrill logs"],
+                todo=[f"see: kubedrill logs{name_flag(self._directory.name)}"],
             ) from error

@@ -109,8 +109,8 @@ def to_json(cluster: VmCluster, folder: Path) -> str:
     return json.dumps(content, indent=1, ensure_ascii=False) + "\n"
 
 
-def from_json(text: str) -> VmCluster:
-    """Return the cluster that `to_json` wrote."""
+def from_json(text: str, name: str) -> VmCluster:
+    """Return the description that `to_json` wrote for the cluster `name`."""
     try:
         content = json.loads(text)
         formats.pop_number(content, "the saved state of a cluster of VMs")
@@ -123,7 +123,7 @@ def from_json(text: str) -> VmCluster:
         raise KubedrillError(
             "the saved state of a cluster of VMs cannot be read",
             evidence=[str(error)],
-            todo=["run: kubedrill down"],
+            todo=[f"run: kubedrill down --name {name}"],
         ) from error
 
 

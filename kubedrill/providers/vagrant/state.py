@@ -21,7 +21,7 @@ def exists(folder: Path) -> bool:
 def load(folder: Path) -> VmCluster:
     if not exists(folder):
         raise KubedrillError(f"there is no network of {folder.name}")
-    return from_json((folder / FILE).read_text())
+    return from_json((folder / FILE).read_text(), folder.name)
 
 
 def save(folder: Path, cluster: VmCluster) -> None:

@@ -26,6 +26,7 @@ from kubedrill.scenario.running.run_record import PageWriter
 from kubedrill.system import dry_run, parallel
 from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.hints import name_flag
 
 MAX_ZONES = 3
 # Images that are read or loaded at the same time: Docker and tar use one core for each.
@@ -111,7 +112,7 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
             cluster, console, _collect_image_names(images), is_borrowed, keep, is_audited=is_audited
         )
         if keep:
-            command = f"kubedrill kubeconfig --merge --name {cluster.spec.name}"
+            command = f"kubedrill kubeconfig --merge{name_flag(cluster.spec.name)}"
             console.say(f"the cluster stays; to use it: {command}")
 
 

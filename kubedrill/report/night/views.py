@@ -18,7 +18,6 @@ from kubedrill.report.night.model import (
 from kubedrill.report.night.tables import ONLY_COLUMN
 from kubedrill.results import outcomes
 from kubedrill.terminal.console import Console
-from kubedrill.terminal.program_name import adapt_hints
 
 # Near the start of the page and of the Markdown. A file without it is not ours to replace.
 MARK = "<!-- a night of kubedrill -->"
@@ -94,7 +93,7 @@ def _describe_finding(cell: ShownCell) -> str:
 
 def _escape(text: str) -> str:
     """Return a text as one line that Markdown shows as it is."""
-    line = _MARKUP.sub(r"\\\g<0>", " ".join(adapt_hints(text).split()))
+    line = _MARKUP.sub(r"\\\g<0>", " ".join(text.split()))
     return _LIST_MARKER.sub(r"\1\\\2", line)
 
 

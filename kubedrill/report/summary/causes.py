@@ -17,6 +17,7 @@ from kubedrill.report.summary import on_purpose
 from kubedrill.report.summary.model import NextStep
 from kubedrill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.results.run import Requirement, Run, Sample, Window
+from kubedrill.terminal.hints import name_flag
 
 # The API reports a change of a pod up to this many seconds after requests began to fail.
 _REPORT_LAG_SECONDS = 1.0
@@ -100,9 +101,10 @@ def _list_cluster_flags(run: Run) -> Sequence[str]:
     """Return the flags that name the cluster. A run stores them only if they are not `--name`."""
     if run.invocation.cluster_flags:
         return run.invocation.cluster_flags
-    for key in ("name", "context"):
-        if key in run.cluster:
-            return [f"--{key}", str(run.cluster[key])]
+    if "name" in run.cluster:
+        return shlex.split(name_flag(str(run.cluster["name"])))
+    if "context" in run.cluster:
+        return ["--context", str(run.cluster["context"])]
     return ()
 
 

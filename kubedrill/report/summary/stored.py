@@ -39,18 +39,23 @@ def read(run: Run, directory: Path) -> RunContext:
 
 def find_previous(run: Run, directory: Path) -> str:
     """Return the directory's name of the last run of the same command; '' if there is none."""
-    command = run.invocation.command
-    if not command:
+    arguments = _drop_program(run.invocation.command)
+    if not arguments:
         return ""
     others = [other for other in directory.parent.iterdir() if other.name.endswith(f"-{run.drill}")]
     earlier = sorted((other for other in others if other.name < directory.name), reverse=True)
     for other in earlier[:_MAX_RUNS_TO_SEARCH]:
         candidate = _load(other)
-        if candidate is None or candidate.invocation.command != command:
+        if candidate is None or _drop_program(candidate.invocation.command) != arguments:
             continue
         if _has_same_services(candidate, run):
             return other.name
     return ""
+
+
+def _drop_program(command: str) -> str:
+    """Return a command line without its first word, which older reports store as `invoke`."""
+    return command.partition(" ")[2]
 
 
 def _has_same_services(first: Run, second: Run) -> bool:

@@ -17,6 +17,7 @@ from kubedrill.kube.snapshots import NodeSnapshot
 from kubedrill.scenario import Scenario
 from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal.console import join_first
+from kubedrill.terminal.hints import name_flag
 
 
 @dataclass(frozen=True)
@@ -52,7 +53,7 @@ def _examine_settings(drill: Scenario, candidate: Cluster) -> Rejection | None:
     wanted = drill.spec(spec.name)
     remedies = []
     if spec.control_planes < wanted.control_planes:
-        command = f"kubedrill add-node --control-plane --name {spec.name}"
+        command = f"kubedrill add-node --control-plane{name_flag(spec.name)}"
         remedies.append(f"add control planes until it has {wanted.control_planes}: {command}")
     if spec.workers < drill.min_workers:
         remedies.append(_advise_on_worker(spec.name))
@@ -102,7 +103,7 @@ def _find_unfinished_work(candidate: Cluster) -> str:
     if candidate.interrupted:
         return f"the cluster has an {candidate.interrupted}"
     if fault_journals.has_lab(name):
-        return f"a lab is open there; to end it: kubedrill course --undo --name {name}"
+        return f"a lab is open there; to end it: kubedrill course --undo{name_flag(name)}"
     if not Journal.of(name).is_empty():
         return f"a killed drill left faults in the cluster: run `kubedrill heal --name {name}`"
     return ""
@@ -122,4 +123,4 @@ def _examine_nodes(drill: Scenario, name: str, nodes: Sequence[NodeSnapshot]) ->
 
 
 def _advise_on_worker(name: str) -> str:
-    return f"add a worker: kubedrill add-node --name {name}"
+    return f"add a worker: kubedrill add-node{name_flag(name)}"

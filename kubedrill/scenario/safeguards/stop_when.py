@@ -150,7 +150,11 @@ class Limit:
         # The last line of evidence mentions a Ctrl-C, and a real one would end all drills.
         evidence = error.evidence[:-1]
         return HealFailed(
-            error.what, evidence=evidence, during=self._build_error(), late=error.late
+            error.what,
+            cluster=error.cluster,
+            evidence=evidence,
+            during=self._build_error(),
+            late=error.late,
         )
 
     def _build_error(self) -> Unmet:

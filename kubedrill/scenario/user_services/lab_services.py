@@ -362,7 +362,7 @@ class Services:
                     "the probe in the cluster's image is too old to probe your services",
                     todo=[
                         "write the new image: kubedrill build --image probe.tar",
-                        ClusterHint("then load it: kubedrill load probe.tar"),
+                        ClusterHint("then load probe.tar with `kubedrill load`"),
                     ],
                 )
         silent_probes = {}

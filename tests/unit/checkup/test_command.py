@@ -192,7 +192,7 @@ def test_text_of_the_cluster_stays_one_word_in_a_command(
         line.partition("to see it: ")[2] for line in said.splitlines() if "to see it" in line
     ]
     assert line == shlex.join(
-        ["invoke", "measure", "--context", "prod", "--service", f"shop/cart:80{asked}"]
+        ["kubedrill", "measure", "--context", "prod", "--service", f"shop/cart:80{asked}"]
     )
 
 

@@ -37,7 +37,7 @@ def reboot(_: Context, name: str = UNNAMED, hard: bool = False) -> None:
     """Reboot all nodes.
 
     Examples:
-        invoke reboot
+        kubedrill reboot
     """
 
 
@@ -97,29 +97,6 @@ def test_a_function_needs_examples_and_the_name_of_its_cluster() -> None:
 def test_a_new_command_appears_in_its_group() -> None:
     overview = help_texts.format_overview(COMMANDS | {"reboot": declare()})
     assert "Nodes:        exec, add-node, reboot, remove-node," in overview
-
-
-@pytest.mark.parametrize(
-    ("changes", "problem"),
-    [
-        ({}, "'reboot' must be added to ON_ONE_CLUSTER"),
-        ({"name": "status"}, "'status' must be added to ON_ONE_CLUSTER"),
-        ({"cluster": DefaultCluster.OPTIONAL}, "'reboot' must be added to OTHER_TASKS"),
-        (
-            {"cluster": ByFlag(DefaultCluster.OPTIONAL, hard=DefaultCluster.NAMED)},
-            "'reboot --hard' must be",
-        ),
-    ],
-)
-def test_hints_must_know_a_new_command(changes: dict[str, Any], problem: str) -> None:
-    with pytest.raises(InvalidDeclaration, match=problem):
-        catalogue.require_known_to_hints([*COMMANDS.values(), declare(**changes)])
-
-
-def test_hints_must_forget_a_removed_command() -> None:
-    commands = [command for name, command in COMMANDS.items() if name != "bench"]
-    with pytest.raises(InvalidDeclaration, match="'bench' must be removed from OTHER_TASKS"):
-        catalogue.require_known_to_hints(commands)
 
 
 MODULE = '''

@@ -10,10 +10,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from command_lines import COMMANDS
 from command_world import CHECKPOINT, NEXT, STATES, CommandMachine
 from seeds import seeds
-
-from kubedrill.terminal.program_name import TASKS
 
 PLAN = "dry run, nothing was changed: this would "
 # These never change anything, or list what they would change.
@@ -156,7 +155,7 @@ def machine(
 
 
 def test_each_command_has_a_row() -> None:
-    assert sorted([*ROWS, *READ_ONLY]) == sorted(TASKS)
+    assert sorted([*ROWS, *READ_ONLY]) == sorted(COMMANDS)
 
 
 @pytest.mark.parametrize("command", ROWS)

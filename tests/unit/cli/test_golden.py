@@ -17,7 +17,6 @@ from invoke.tasks import Task
 
 from kubedrill.cli import default_cluster, main, tasks
 from kubedrill.system import dry_run
-from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
@@ -31,7 +30,6 @@ def _harmless_commands(monkeypatch: pytest.MonkeyPatch) -> None:
     for task in COMMANDS.values():
         monkeypatch.setattr(task, "body", harmless(task.body))
     monkeypatch.setattr(default_cluster, "list_existing", lambda: ["test"])
-    monkeypatch.setenv(program_name.VARIABLE, "yes")
     monkeypatch.setenv("COLUMNS", "100")
 
 
@@ -109,10 +107,3 @@ def test_dry_for_each_command_and_flag(capsys: Capture, golden: Golden) -> None:
             if output != plain:
                 lines.append(f"{name} {to_flag(argument.name)}: {output}")
     golden("cli-dry.txt", "".join(lines))
-
-
-def test_commands_in_hints(golden: Golden) -> None:
-    program_name.set_hinted_cluster("shop")
-    steps = ["break", "hint", "check", "solution", "undo", "exam", "language"]
-    hints = [*COMMANDS, *(f"course --{step}" for step in steps)]
-    golden("cli-hints.txt", "".join(program_name.adapt_hints(f"invoke {hint}\n") for hint in hints))

@@ -14,7 +14,6 @@ from invoke.collection import Collection
 from kubedrill.cli import default_cluster, main, tasks
 from kubedrill.cli.commands import clusters
 from kubedrill.system import paths, shell
-from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
@@ -42,7 +41,6 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ran]:
         body.__wrapped__ = task.body  # type: ignore[attr-defined]
         body.__name__, body.__doc__ = task.body.__name__, task.body.__doc__
         monkeypatch.setattr(task, "body", body)
-    monkeypatch.setenv(program_name.VARIABLE, "yes")
     before = signal.getsignal(signal.SIGTERM)
     yield calls
     signal.signal(signal.SIGTERM, before)
@@ -221,32 +219,6 @@ def test_the_name_in_a_file_goes_before_the_variable(
     (tmp_path / "a.yaml").write_text(file)
     with pytest.raises(LookupError, match=f"^{name}$"):
         clusters.up(Console(), str(tmp_path / "a.yaml"), {}, source="auto", keep=False)
-
-
-@pytest.mark.parametrize(
-    ("cluster", "variable", "hint", "printed"),
-    [
-        ("shop", "", "remove it: kubedrill down", "remove it: kubedrill down --name shop"),
-        (
-            "shop",
-            "",
-            "kubedrill exec w ls; kubedrill logs --name a",
-            "kubedrill exec --name shop w ls; kubedrill logs --name a",
-        ),
-        ("lab", "web", "kubedrill course --check", "kubedrill course --name lab --check"),
-        ("lab", "", "kubedrill down", None),
-        ("shop", "", "kubedrill down --all", None),
-        ("shop", "", "kept until `kubedrill down`", None),
-        ("shop", "", "kubedrill up --kubernetes latest", None),
-        ("a; rm -r /", "", "kubedrill down", None),
-    ],
-)
-def test_printed_commands_carry_the_name(
-    cluster: str, variable: str, hint: str, printed: str | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("KUBEDRILL_NAME", variable)
-    program_name.set_hinted_cluster(cluster)
-    assert program_name.adapt_hints(hint) == (printed or hint)
 
 
 @pytest.mark.parametrize(

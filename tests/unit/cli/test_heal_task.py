@@ -42,7 +42,7 @@ def test_it_says_at_once_what_must_start_first(
     journal = leave(world, Cordon("worker-1"))
     with pytest.raises(KubedrillError, match="no control plane is running") as caught:
         drills.heal(Console(), "lab")
-    assert caught.value.todo[0] == "kubedrill start --name lab"
+    assert caught.value.todo[0] == "kubedrill start"
     assert not journal.is_empty()
 
 

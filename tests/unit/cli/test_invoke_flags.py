@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from command_lines import COMMANDS
 from invoke.collection import Collection
 from invoke.program import Program
 
 from kubedrill.cli import default_cluster, main, tasks
 from kubedrill.system import dry_run, paths
-from kubedrill.terminal.program_name import TASKS
 
 Ran = list[tuple[str, dict[str, Any]]]
 WORDS = {
@@ -55,7 +55,7 @@ def status_of(*typed: str) -> int:
     return 0
 
 
-@pytest.mark.parametrize("command", TASKS)
+@pytest.mark.parametrize("command", sorted(COMMANDS))
 def test_dry_runs_only_what_reads(
     command: str, ran: Ran, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -107,7 +107,7 @@ def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.parametrize(
     "typed",
     [
-        *(f"{command} -h" for command in TASKS),
+        *(f"{command} -h" for command in sorted(COMMANDS)),
         *(
             "up --name x -h",
             "up --name -h",

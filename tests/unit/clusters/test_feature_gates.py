@@ -149,8 +149,8 @@ def test_the_commands_take_out_those_gates_alone(tmp_path: Path) -> None:
     ]
     bad.append(Setting("kubelet", "Gone", "true", KUBELET_FLAGS, node))
     maps, file = suggest_removal(bad, "lab")
-    invoke, exec_, where, line, *name = shlex.split(maps.partition(": ")[2])
-    assert (invoke, exec_, where, name) == ("invoke", "exec", "control-plane-1", ["--name", "lab"])
+    program, exec_, where, line, *name = shlex.split(maps.partition(": ")[2])
+    assert (program, exec_, where, name) == ("kubedrill", "exec", "control-plane-1", [])
     edit = line.split(" | ")[1]
     assert line == (
         f"kubectl -n kube-system get configmap {' '.join(CONFIG_MAPS)} -o yaml | {edit} | "

@@ -134,7 +134,7 @@ class TestOrder:
 
     def test_a_cluster_that_lacks_nodes_is_not_started(self, world: World) -> None:
         world.provider.node("lab-worker-2").remove()
-        with pytest.raises(NotFound, match=r"5 of 6 nodes.*(\n.*)*kubedrill up --name lab"):
+        with pytest.raises(NotFound, match=r"5 of 6 nodes.*(\n.*)*kubedrill up"):
             lifecycle.start(world.cluster, Console())
 
 
@@ -321,7 +321,7 @@ class TestTasks:
         operations.stop(Console(), "lab")
         for task in (operations.pause, operations.resume):
             with pytest.raises(
-                KubedrillError, match=r"the cluster lab is stopped(\n.*)*kubedrill start --name lab"
+                KubedrillError, match=r"the cluster lab is stopped(\n.*)*kubedrill start"
             ):
                 task(Console(), "lab")
         assert world.states() == {"stopped"}
@@ -425,14 +425,14 @@ class TestTasks:
             lambda: operations.run_registry(Console(), "lab", "", ""),
             lambda: inspect.addons(Console(), "lab", remove=False),
         ):
-            with pytest.raises(KubedrillError, match=f"kubedrill {back} --name lab"):
+            with pytest.raises(KubedrillError, match=f"kubedrill {back}"):
                 task()
 
     @pytest.mark.parametrize(
         ("off", "states", "told"),
         [
-            (operations.stop, {"stopped"}, "stopped (run: kubedrill start --name lab)"),
-            (operations.pause, {"paused"}, "paused (run: kubedrill resume --name lab)"),
+            (operations.stop, {"stopped"}, "stopped (run: kubedrill start)"),
+            (operations.pause, {"paused"}, "paused (run: kubedrill resume)"),
         ],
     )
     def test_status(
@@ -454,7 +454,7 @@ class TestTasks:
         world.provider.node("lab-load-balancer").stop()
         assert (
             status.cluster_status(world.cluster).api
-            == "lab-load-balancer is stopped (run: kubedrill start --name lab)"
+            == "lab-load-balancer is stopped (run: kubedrill start)"
         )
         world.provider.node("lab-load-balancer").start()
         assert status.cluster_status(world.cluster).healthy

@@ -230,7 +230,7 @@ def test_a_wrong_digest_gets_a_hint(imports: Imports, name: str) -> None:
 def test_an_image_of_the_engine_without_a_name(nodes: list[FakeNode]) -> None:
     with pytest.raises(InvalidSpec, match="the image 0dd has no name") as caught:
         run("0dd", nodes)
-    assert "kubedrill load 0dd --as NAME" in str(caught.value)
+    assert "--as NAME" in str(caught.value)
 
 
 def test_a_folder_that_is_called_like_an_image(

@@ -233,7 +233,7 @@ class TestEnd:
             world.up()
         assert caught.value.todo == (
             "remove the lock",
-            "then: kubedrill kubeconfig --merge --name lab",
+            "then: kubedrill kubeconfig --merge",
         )
         assert READY_MARKER_FILE in world.provider.node("lab-control-plane-1").disk
 

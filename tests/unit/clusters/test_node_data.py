@@ -196,7 +196,7 @@ class TestRemoveNode:
         world.up()
         store(world, [volume("pv-1", LAST), pod("shop/db", LAST, ON_NODE)], FILE)
         world.provider.lose(LAST)
-        with pytest.raises(DataInTheWay, match="kubedrill up --name lab") as caught:
+        with pytest.raises(DataInTheWay, match="kubedrill up") as caught:
             world.remove(LAST)
         assert [line.split()[0] for line in caught.value.evidence] == [
             "PersistentVolume",
@@ -236,7 +236,7 @@ class TestUp:
         world.up()
         store(world, [volume("pv-1", LAST)], FILE)
         del world.provider.node(LAST).disk[JOINED_MARKER_FILE]
-        with pytest.raises(DataInTheWay, match="kubedrill up --name lab --delete-data"):
+        with pytest.raises(DataInTheWay, match="kubedrill up --delete-data"):
             world.up()
         assert world.provider.node(LAST).text(FILE) == "orders"
         up.up(world.place, world.there.spec, Console(), delete_data=True)

@@ -51,7 +51,7 @@ def test_stopped_members_are_named_with_the_command_that_starts_them(world: Worl
         "lab-control-plane-2: its member runs",
         "lab-control-plane-3: stopped",
     )
-    assert found.todo == ("start the others: kubedrill start --name lab",)
+    assert found.todo == ("start the others: kubedrill start",)
 
 
 def test_a_member_that_ends_again_and_again_says_why(world: World) -> None:
@@ -60,7 +60,7 @@ def test_a_member_that_ends_again_and_again_says_why(world: World) -> None:
     assert found is not None
     assert found.what.startswith("etcd of lab has no quorum: 1 of 3 members runs")
     assert "failed to verify WAL" in found.evidence[0]
-    assert "kubedrill exec --name lab lab-control-plane-1" in found.todo[0]
+    assert "kubedrill exec lab-control-plane-1" in found.todo[0]
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_a_missing_member(world: World) -> None:
     world.provider.node("lab-control-plane-2").remove()
     found = outage.find_cause(world.cluster)
     assert found is not None
-    assert found.todo[0].endswith("kubedrill up --name lab")
+    assert found.todo[0].endswith("kubedrill up")
 
 
 def test_a_majority_and_valid_certificates_are_no_reason(world: World) -> None:
@@ -111,7 +111,7 @@ def test_expired_certificates(world: World) -> None:
     assert found is not None
     assert found.what == f"certificates of lab have expired, the first one on {SINCE}"
     assert found.evidence == (f"lab-control-plane-1: pki/apiserver.crt (since {SINCE})",)
-    assert found.todo == ("renew them: kubedrill start --name lab",)
+    assert found.todo == ("renew them: kubedrill start",)
 
 
 @pytest.mark.parametrize("task", ["add_node", "remove_node", "addons"])
@@ -130,8 +130,7 @@ def test_status_says_it_in_its_first_line(world: World) -> None:
     silent(world, expired="apiserver.crt")
     told = status.cluster_status(world.cluster).api
     assert told == (
-        f"certificates of lab have expired, the first one on {SINCE}; renew them: "
-        "kubedrill start --name lab"
+        f"certificates of lab have expired, the first one on {SINCE}; renew them: kubedrill start"
     )
 
 
@@ -144,6 +143,6 @@ def test_tasks_that_need_all_nodes_name_the_majority_first(world: World) -> None
         world.provider.node(f"lab-control-plane-{number}").stop()
     with pytest.raises(
         KubedrillError,
-        match=r"^etcd of lab has no quorum: 1 of 3(.*\n)*.*kubedrill start --name lab",
+        match=r"^etcd of lab has no quorum: 1 of 3(.*\n)*.*kubedrill start",
     ):
         lifecycle.require_running(world.cluster)

@@ -110,7 +110,7 @@ class TestUp:
         world.provider.before_create = lambda _: lock.touch()
         with pytest.raises(KubedrillError, match=r"lab is up, but .*locked") as caught:
             world.up()
-        assert caught.value.todo[-1] == "then: kubedrill kubeconfig --merge --name lab"
+        assert caught.value.todo[-1] == "then: kubedrill kubeconfig --merge"
         assert len(world.provider.names()) == 3
 
     def test_a_failed_one_gives_the_context_back(

@@ -136,7 +136,7 @@ class TestReset:
         reset(world, "worker-1")
         with pytest.raises(Hopeless, match="`kubeadm reset` ran on lab-worker-1") as caught:
             lifecycle.start_and_wait(there, Console(), within=0.05)
-        assert caught.value.todo == ("repair the cluster: kubedrill up --name lab",)
+        assert caught.value.todo == ("repair the cluster: kubedrill up",)
 
 
 class TestDeleted:

@@ -264,7 +264,7 @@ class TestControlPlanes:
         world.provider.events.clear()
         with pytest.raises(
             KubedrillError,
-            match=rf"nothing was changed(.|\n)*missing: {gone}(.|\n)*kubedrill up --name lab",
+            match=rf"nothing was changed(.|\n)*missing: {gone}(.|\n)*kubedrill up",
         ):
             world.remove("control-plane-3")
         assert world.provider.events == []
@@ -385,4 +385,4 @@ def test_a_dead_node_that_cannot_be_removed_is_brought_back(
     with pytest.raises(InvalidSpec, match="not the last") as caught:
         world.remove("control-plane-2")
     (advice,) = caught.value.todo
-    assert advice.endswith(f"bring it back: kubedrill {command} --name lab")
+    assert advice.endswith(f"bring it back: kubedrill {command}")

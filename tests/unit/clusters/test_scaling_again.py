@@ -122,7 +122,7 @@ class TestRemove:
 
 
 class TestUp:
-    """The command, as errors advise it: `kubedrill up --name lab`."""
+    """The command, as errors advise it: `kubedrill up`."""
 
     @pytest.fixture
     def up(self, world: World, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:

@@ -86,7 +86,7 @@ class TestRefused:
         world.up(workers=2)
         getattr(world.provider.node("lab-worker-1"), off)()
         for task in (world.add, lambda: world.remove("worker-2")):
-            with pytest.raises(KubedrillError, match="run: invoke"):
+            with pytest.raises(KubedrillError, match="run: kubedrill"):
                 task()
         assert world.there.spec.workers == 2
 

@@ -32,9 +32,9 @@ COMMANDS: dict[str, Callable[[], object]] = {
 
 # Each task with the key under which it is stored, and the command that continues it.
 RESTORE = ("restoring", "clean", "kubedrill restore clean --name lab")
-UPGRADING = ("upgrading", "1.37", "kubedrill upgrade --to 1.37 --name lab")
+UPGRADING = ("upgrading", "1.37", "kubedrill upgrade --to 1.37")
 REMOVING = ("removing", "control-plane-3", "kubedrill remove-node control-plane-3 --name lab")
-ADDING = ("adding", "worker-2", "kubedrill add-node --name lab")
+ADDING = ("adding", "worker-2", "kubedrill add-node")
 
 
 def begun(world: whole_world.World, task: tuple[str, str, str]) -> None:
@@ -128,7 +128,7 @@ def test_a_load_balancer_that_is_half_built(
     assert "unfinished addition of control-plane-2" in status.cluster_status(there).kubernetes
     with pytest.raises(KubedrillError, match="unfinished addition") as caught:
         up.up(small.place, there.spec, Console())
-    assert caught.value.todo == ("continue: kubedrill add-node --name lab",)
+    assert caught.value.todo == ("continue: kubedrill add-node",)
     grown = small.add()
     assert (grown.spec.control_planes, grown.spec.workers) == (2, 1)
     assert grown.unfinished == small.there.unfinished == {}

@@ -33,7 +33,7 @@ def test_up_leaves_the_learners_work_alone(world: World, again: dict[str, bool])
     world.mended()
     with pytest.raises(KubedrillError, match="unfinished installation by hand") as caught:
         world.up(THREE, **again)
-    assert caught.value.todo == ("continue: kubedrill course --check --name lab",)
+    assert caught.value.todo == ("continue: kubedrill course --check",)
     assert world.provider.events == []
 
 
@@ -59,7 +59,7 @@ def test_status_says_what_it_is(world: World) -> None:
     assert "unfinished installation by hand (continue: kubedrill course --check" in seen.kubernetes
     with pytest.raises(NotFound) as caught:
         there.admin_conf()
-    assert caught.value.todo == ("run: kubedrill course --check --name lab",)
+    assert caught.value.todo == ("run: kubedrill course --check",)
 
 
 def test_nodes_stop_and_start(

@@ -32,7 +32,7 @@ make = upgrade_world.make  # a fixture
     ],
 )
 def test_the_next_minor_is_aimed_at(there: str, to: str, minor: str) -> None:
-    assert upgrade.target_version(there, to) == minor
+    assert upgrade.target_version(there, to, "lab") == minor
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_the_next_minor_is_aimed_at(there: str, to: str, minor: str) -> None:
 )
 def test_others_are_refused(there: str, to: str, why: str) -> None:
     with pytest.raises(InvalidSpec, match=why):
-        upgrade.target_version(there, to)
+        upgrade.target_version(there, to, "lab")
 
 
 class TestRefused:
@@ -73,7 +73,7 @@ class TestRefused:
             [File(stored_data.in_empty_dir("redis"), "orders")]
         )
         with pytest.raises(
-            KubedrillError, match=rf"shop/redis(.|\n)*upgrade --to {NEW} --name lab --delete-data"
+            KubedrillError, match=rf"shop/redis(.|\n)*upgrade --to {NEW} --delete-data"
         ):
             world.run()
         assert not world.there.upgrading
@@ -361,7 +361,7 @@ class TestBudgets:
             "shop/shop-1: shop/shop needs 1 healthy pods, and has 1 of 2",
             "lab-worker-1 stays cordoned",
         )
-        assert f"kubedrill upgrade --to {NEW} --name lab" in "".join(caught.value.todo)
+        assert f"kubedrill upgrade --to {NEW}" in "".join(caught.value.todo)
         status.update(disruptionsAllowed=1, currentHealthy=2)
         assert world.run().spec.kubernetes == NEW
         assert world.closed == set()

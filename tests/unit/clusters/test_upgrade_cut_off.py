@@ -107,9 +107,8 @@ class TestCutOff:
         assert "still runs in lab-worker-1; nothing was changed" in caught.value.what
         assert caught.value.evidence == ("last seen: 412 kubeadm upgrade apply --yes",)
         assert caught.value.todo == (
-            "wait until it ends, or end it: "
-            "kubedrill exec lab-worker-1 'pkill -x kubeadm' --name lab",
-            f"then continue: kubedrill upgrade --to {upgrade_world.AFTER[1:]} --name lab",
+            "wait until it ends, or end it: kubedrill exec lab-worker-1 'pkill -x kubeadm'",
+            f"then continue: kubedrill upgrade --to {upgrade_world.AFTER[1:]}",
         )
         assert [event for event in world.provider.events if event[0] in ("write", "send")] == []
         assert world.order("kubeadm upgrade", "kubectl") == []
@@ -137,7 +136,7 @@ class TestCutOff:
         assert world.run().spec.kubernetes == NEW
 
     @pytest.mark.parametrize(
-        ("half", "way"), [(False, "kubedrill up"), (True, "kubedrill restore NAME")]
+        ("half", "way"), [(False, "kubedrill up"), (True, "kubedrill restore NAME --name lab")]
     )
     def test_a_lost_node_leaves_a_way_out(self, make: type[World], half: bool, way: str) -> None:
         world = made(make, 1, 2)
@@ -146,17 +145,14 @@ class TestCutOff:
         world.provider.node("lab-worker-2").remove()
         with pytest.raises(KubedrillError, match="not ready for an upgrade") as caught:
             world.run()
-        assert f"{way} --name lab" in caught.value.todo[-1]
+        assert caught.value.todo[-1].endswith(way)
 
     def test_half_of_it_is_known(self, make: type[World]) -> None:
         world = made(make, 1, 2)
         record.change(world.provider, "lab", {**world.metadata(), UPGRADING: NEW})
         seen = status.cluster_status(world.there)
         assert not seen.healthy
-        assert (
-            f"on its way to {NEW} (continue: kubedrill upgrade --to {NEW} --name lab)"
-            in seen.kubernetes
-        )
+        assert f"on its way to {NEW} (continue: kubedrill upgrade --to {NEW})" in seen.kubernetes
         with pytest.raises(KubedrillError, match="kubedrill upgrade --to"):
             scaling.add(world.place, world.there, Console())
         with pytest.raises(KubedrillError, match="kubedrill upgrade --to"):

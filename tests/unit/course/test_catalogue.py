@@ -122,7 +122,7 @@ def test_what_the_exam_makes_you_type_begins_with_a_task() -> None:
     typed = {one.name: one for one in load_lessons() if one.labs}
     assert typed.keys() == {"drain", "upgrade", "static-pods", "dns", "etcd"}
     for lesson in typed.values():
-        page = "\n".join(format_lesson(lesson, "en"))
+        page = "\n".join(format_lesson(lesson, "lab", "en"))
         for lab in map(catalogue.find_lab, lesson.labs):
             assert lab.task
             assert page.index(f"--break {lab.name}") < page.index(f"scenario {lab.drill}")

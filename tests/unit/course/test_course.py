@@ -41,7 +41,7 @@ def test_commands_name_tasks_and_drills_that_there_are(command: course.LessonCom
     words = command.run.split()
     if words[0] == "minikube":
         return
-    assert words[0] == "invoke"
+    assert words[0] == "kubedrill"
     assert hasattr(tasks, words[1].replace("-", "_")) or words[1] == "exec"
     if words[1] == "scenario":
         assert words[2] in DRILLS
@@ -64,7 +64,7 @@ def test_chinese_is_chinese() -> None:
 @pytest.mark.parametrize("language", course.LANGUAGES)
 def test_a_lesson_shows_question_commands_and_answer(language: str) -> None:
     lesson = course.find_lesson("up")
-    text = "\n".join(page.format_lesson(lesson, language))
+    text = "\n".join(page.format_lesson(lesson, "lab", language))
     for part in (
         lesson.question[language],
         lesson.answer[language],
@@ -117,7 +117,7 @@ def test_a_language_that_there_is_not() -> None:
         ("kubedrill down --name ha", "kubedrill down --name ha"),
         ("kubedrill scenario hello", "kubedrill scenario hello"),
         ("kubedrill doctor", "kubedrill doctor"),
-        ("invoke upside", "invoke upside"),
+        ("kubedrill upside", "kubedrill upside"),
     ],
 )
 def test_on_another_cluster(command: str, moved: str) -> None:

@@ -161,7 +161,7 @@ def test_the_result_of_an_older_version_opens() -> None:
         "          expected: a check that is gone",
         "          saw:      replicas: 1",
     ]
-    assert next(exam_pages.format_result(given, "en")).startswith("FAILED: 15 of 100 points")
+    assert next(exam_pages.format_result(given, "lab", "en")).startswith("FAILED: 15 of 100 points")
 
 
 def test_a_number_names_a_task(capsys: pytest.CaptureFixture[str]) -> None:
@@ -201,13 +201,14 @@ def test_the_end_has_the_domains_and_the_downtime() -> None:
         ("Troubleshooting", "4 of 4 tasks solved", "30 of 30 points"),
         ("Architecture", "1 of 3 tasks solved", "8.3 of 25 points"),
     ]
-    assert list(exam_pages.format_result(Exam("class-a", [], found), "en"))[:3] == [
+    assert list(exam_pages.format_result(Exam("class-a", [], found), "lab", "en"))[:3] == [
         "FAILED: 38.3 of 100 points (needed: 66), in 91 min 40 s (allowed: 90 min)",
         "You handed in 1 min 40 s late.",
         "The shop was down for 4.2 s while you worked.",
     ]
     assert (
-        "unknown" in list(exam_pages.format_result(Exam("class-a", [], result(range(5))), "en"))[1]
+        "unknown"
+        in list(exam_pages.format_result(Exam("class-a", [], result(range(5))), "lab", "en"))[1]
     )
 
 

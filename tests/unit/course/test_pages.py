@@ -26,7 +26,7 @@ def listed(page: str) -> list[str]:
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_the_first_page_has_the_next_three_labs_and_fits_a_screen(language: str) -> None:
     solved = {ORDER[0]: 9.0, "old-data": 9.0, "of-another-version": 1.0}
-    page = "\n".join(overview.format_start_page(LABS, solved, language, open_lab=ORDER[2]))
+    page = "\n".join(overview.format_start_page(LABS, solved, "lab", language, open_lab=ORDER[2]))
     assert len(terminal_text.wrapped(page, 80).splitlines()) <= 24
     assert listed(page) == [ORDER[1], *ORDER[3:5]]
     assert pages.find_title(catalogue.find_lab(ORDER[1]), language) in page
@@ -35,7 +35,7 @@ def test_the_first_page_has_the_next_three_labs_and_fits_a_screen(language: str)
 
 
 def test_the_first_page_when_all_is_solved() -> None:
-    page = "\n".join(overview.format_start_page(LABS, dict.fromkeys(ORDER, 1.0), "en"))
+    page = "\n".join(overview.format_start_page(LABS, dict.fromkeys(ORDER, 1.0), "lab", "en"))
     assert "--break" not in page
     assert f"You have solved {len(LABS)}." in page
 
@@ -48,7 +48,9 @@ def test_the_first_page_when_all_is_solved() -> None:
     ],
 )
 def test_a_lab_names_its_cluster_in_words(lab: str, needs: str) -> None:
-    assert needs in "\n".join(pages.format_report(catalogue.find_lab(lab), "", "en"))
+    assert needs in "\n".join(
+        pages.format_report(catalogue.find_lab(lab), "lab", "en", has_begun=False)
+    )
 
 
 def test_the_order_of_study_goes_by_level_and_names_only_labs() -> None:
@@ -59,10 +61,10 @@ def test_the_order_of_study_goes_by_level_and_names_only_labs() -> None:
 
 
 def test_the_list_has_each_lab_once_and_what_is_solved() -> None:
-    page = "\n".join(overview.format_labs_page(LABS, {"pods-wait": 95.0}, "en"))
+    page = "\n".join(overview.format_labs_page(LABS, {"pods-wait": 95.0}, "lab", "en"))
     assert sorted(listed(page)) == sorted(ORDER)
     assert "  No new pod starts (level 1, 5 min; solved in 1 min 35 s)\n" in page
-    storage = "\n".join(overview.format_labs_page(LABS, {}, "en", "storage"))
+    storage = "\n".join(overview.format_labs_page(LABS, {}, "lab", "en", "storage"))
     assert set(listed(storage)) == {lab.name for lab in LABS if lab.domain.name == "storage"}
 
 

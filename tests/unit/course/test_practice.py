@@ -113,14 +113,14 @@ def test_what_is_kept(tmp_path: object) -> None:
 
 def test_what_the_repair_cost() -> None:
     gap = Gap(1.0, 1.2, 1.4, 5.4, 4.0, bad=20)
-    assert list(pages.format_solved(REPAIR, 460, 1, [gap], "en"))[:2] == [
+    assert list(pages.format_solved(REPAIR, 460, 1, [gap], "lab", "en"))[:2] == [
         "Solved in 7 min 40 s. Hints used: 1.",
         "The shop was down for 4.2 s while you worked.",
     ]
     assert "The shop's customers noticed nothing." in list(
-        pages.format_solved(REPAIR, 60, 0, [], "en")
+        pages.format_solved(REPAIR, 60, 0, [], "lab", "en")
     )
-    assert list(pages.format_solved(REPAIR, 60, 0, None, "en"))[:3] == [
+    assert list(pages.format_solved(REPAIR, 60, 0, None, "lab", "en"))[:3] == [
         "Solved in 1 min. Hints used: 0.",
         "",
         "Next:",
@@ -154,7 +154,9 @@ def test_hints_come_one_after_another() -> None:
 def test_a_lab_that_was_done_with_its_solution_is_not_solved() -> None:
     practice.record_solved(LabProgress("no-room", 100.0, solved=160.0, peeked=True))
     assert practice.load_best_times() == {}
-    assert "with the solution" in next(pages.format_solved(REPAIR, 60, 0, None, "en", peeked=True))
+    assert "with the solution" in next(
+        pages.format_solved(REPAIR, 60, 0, None, "lab", "en", peeked=True)
+    )
 
 
 def test_the_lab_of_an_older_version_opens() -> None:
@@ -176,7 +178,10 @@ def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
     repair = catalogue.find_lab(lab)
     said = "".join(
         pages.format_advice(
-            repair, [(practice.NO_DOWNTIME_CHECK if downtime else repair.ask[0], (False, ""))], "en"
+            repair,
+            [(practice.NO_DOWNTIME_CHECK if downtime else repair.ask[0], (False, ""))],
+            "lab",
+            "en",
         )
     )
     assert advice in said

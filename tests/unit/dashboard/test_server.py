@@ -12,7 +12,6 @@ import pytest
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server, encode_events
 from kubedrill.errors import KubedrillError
-from kubedrill.terminal import program_name
 
 
 @pytest.fixture
@@ -60,20 +59,10 @@ def test_each_file_is_served_and_may_ask_nobody_else(server: Server, path: str) 
     assert not [name for name in answer.headers if name.lower().startswith("access-control-")]
 
 
-@pytest.mark.parametrize(("called", "name"), [("", "invoke"), ("yes", "kubedrill")])
-def test_what_to_do_names_the_program_that_was_called(
-    server: Server, hub: Hub, monkeypatch: pytest.MonkeyPatch, called: str, name: str
-) -> None:
-    monkeypatch.setenv(program_name.VARIABLE, called)
-    hub.publish("drill", {"reason": "refused\n  -> run: kubedrill heal"})
-    assert f"<code>{name} scenario NAME</code>" in ask(server, "GET", "/").read().decode()
-    script = ask(server, "GET", "/page.js").read().decode()
-    assert f"Undo it with: {name} heal" in script
-    assert f"Restart the dashboard with: {name} dashboard" in script
-    assert event(ask(server, "GET", "/changes")) == (
-        "drill",
-        {"reason": f"refused\n  -> run: {name} heal"},
-    )
+def test_a_text_is_sent_as_it_is(server: Server, hub: Hub) -> None:
+    section = {"reason": "invoke stop, or kubedrill stop --name lab"}
+    hub.publish("drill", section)
+    assert event(ask(server, "GET", "/changes")) == ("drill", section)
 
 
 @pytest.mark.parametrize(

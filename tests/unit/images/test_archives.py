@@ -67,7 +67,7 @@ class TestDocker:
         archive = write(Built(), [])
         with pytest.raises(InvalidSpec, match="has no name") as caught:
             converted(tmp_path, archive)
-        assert f"kubedrill load {tmp_path}/source.tar --as NAME" in str(caught.value)
+        assert "`kubedrill load` the flag --as NAME" in str(caught.value)
         assert list(converted(tmp_path, archive, "me/app")) == ["docker.io/me/app:latest"]
 
 

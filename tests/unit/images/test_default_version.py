@@ -128,7 +128,7 @@ def test_a_worker_that_an_earlier_release_stored_is_accepted() -> None:
 
 
 def test_an_upgrade_to_the_pinned_patch_gets_no_other() -> None:
-    assert upgrade.target_version("v1.36.1", PINNED) == PINNED
+    assert upgrade.target_version("v1.36.1", PINNED, "lab") == PINNED
 
 
 @pytest.mark.parametrize(("kubelet", "version"), [("1.33", "1.34.3"), ("1.36", "1.37")])

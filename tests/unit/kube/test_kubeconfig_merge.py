@@ -153,7 +153,7 @@ def test_ours_have_no_aliases_and_strings_stay_strings() -> None:
     }
 
 
-@pytest.mark.parametrize("cluster", ["lab", "kubedrill-lab"])
+@pytest.mark.parametrize("cluster", ["shop", "kubedrill-lab"])
 @pytest.mark.parametrize("admin", ["a: [b", "kind: Config"])
 def test_advice_for_a_bad_admin_conf_names_the_cluster(cluster: str, admin: str) -> None:
     with pytest.raises(KubedrillError) as raised:

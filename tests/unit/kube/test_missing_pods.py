@@ -193,7 +193,7 @@ def test_no_room_on_nodes_that_are_all_there(api: Api) -> None:
     assert [todo.rpartition(": ")[2] for todo in found.todo] == [
         "kubectl uncordon lab-worker-1",
         "kubectl taint node lab-worker-1 team=a:NoExecute-",
-        "kubedrill add-node --name lab",
+        "kubedrill add-node",
     ]
 
 

@@ -38,7 +38,7 @@ def machine(driver: Driver, number: int) -> dict[str, Any]:
 
 
 def test_what_is_kept_comes_back() -> None:
-    assert from_json(to_json(cluster(), FOLDER)) == cluster()
+    assert from_json(to_json(cluster(), FOLDER), "lab") == cluster()
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_what_is_kept_comes_back() -> None:
 )
 def test_a_broken_file_is_said_so(text: str) -> None:
     with pytest.raises(KubedrillError, match="cannot be read"):
-        from_json(text)
+        from_json(text, "lab")
 
 
 def test_each_address_has_a_mac_address_of_its_own() -> None:

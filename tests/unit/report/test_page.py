@@ -35,7 +35,6 @@ from kubedrill.results.run import (
     Sample,
     Step,
 )
-from kubedrill.terminal import program_name
 
 HOSTILE = "</script><img src=x onerror=alert(1)>{{ 7*7 }}<a href='javascript:alert(2)'>%{x}</a>"
 
@@ -102,18 +101,15 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
     return run, {HOSTILE: [Sample(1, 2, "failed", HOSTILE)]}
 
 
-@pytest.mark.parametrize(("called", "name"), [("", "invoke"), ("yes", "kubedrill")])
-def test_what_to_do_names_the_program_that_was_called(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, called: str, name: str
-) -> None:
-    """On the page, in the index and in JUnit; what the cluster itself said stays."""
-    monkeypatch.setenv(program_name.VARIABLE, called)
+@pytest.mark.parametrize("words", ["invoke stop", "kubedrill stop --name lab"])
+def test_a_users_text_stays_as_it_is(tmp_path: Path, words: str) -> None:
+    """On the page, in the index and in JUnit."""
     run, samples = report_demo.failover()
-    said = ClusterEvent(2, "Pod/web", "Failed", "failed to invoke webhook")
-    step = Step(1, "fault", "all nodes are started (kubedrill start)")
+    said = ClusterEvent(2, "Pod/web", "Failed", f"failed to {words}.")
+    step = Step(1, "fault", f"all nodes are stopped ({words})")
     run = replace(
         run,
-        bare_reason="refused: <a>\n  -> run: kubedrill heal",
+        bare_reason=f"refused: <a>\n  -> run: {words}.",
         verdict="inconclusive",
         steps=(step,),
         events=(said,),
@@ -124,11 +120,11 @@ def test_what_to_do_names_the_program_that_was_called(
     index = Page(report.index(tmp_path).read_text())
     junit = (tmp_path / "one" / "junit.xml").read_text()
     for text in (page.text, index.text, junit):
-        assert f"run: {name} heal" in text
+        assert f"run: {words}." in text
     for text in (page.text, junit):
-        assert f"({name} start)" in text
+        assert f"({words})" in text
     assert "refused: <a>" in page.text
-    assert "failed to invoke webhook" in page.text
+    assert f"failed to {words}." in page.text
 
 
 def test_text_from_a_cluster_never_becomes_markup() -> None:

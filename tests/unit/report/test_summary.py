@@ -267,7 +267,7 @@ class TestCause:
         run, surroundings = web_down_for(4)
         summary = compose.summarize(run, replace(surroundings, history=history))
         assert summary.causes == (f"{cause} (40 × a wrong response)",)
-        assert summary.next_steps[0].command == "kubedrill checkup --namespace default --name lab"
+        assert summary.next_steps[0].command == "kubedrill checkup --namespace default"
 
     @pytest.mark.parametrize(
         "history",
@@ -360,7 +360,8 @@ class TestBefore:
         unnamed = replace(web_down_for(0)[0], drill="drain")
         run = replace(unnamed, invocation=RunInvocation("kubedrill scenario drain"))
         other = replace(unnamed, invocation=RunInvocation("other"))
-        neighbours = {"1-drain": run, "2-drain": run, "3-drain": other, "9-drain": run}
+        older = replace(unnamed, invocation=RunInvocation("invoke scenario drain"))
+        neighbours = {"1-drain": run, "2-drain": older, "3-drain": other, "9-drain": run}
         for name, neighbour in neighbours.items():
             (tmp_path / name).mkdir()
             run_files.save(neighbour, tmp_path / name)

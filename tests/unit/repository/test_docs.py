@@ -10,6 +10,7 @@ from pathlib import Path
 
 import documented
 import pytest
+from command_lines import COMMANDS
 from documented import DOCS
 
 from kubedrill import api
@@ -19,7 +20,6 @@ from kubedrill.cli import drill_themes
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
-from kubedrill.terminal import program_name
 
 ROOT = paths.repository()
 README = ROOT / "README.md"
@@ -86,7 +86,7 @@ def test_commands_are_tasks_and_drills(page: Path) -> None:
         flags=re.MULTILINE,
     ):
         task, *words = command.split()
-        assert task in (*program_name.TASKS, *NO_TASKS), command
+        assert task in (*COMMANDS, *NO_TASKS), command
         if task == "scenario" and words and not words[0].startswith("-"):
             assert words[0] in drills, command
 

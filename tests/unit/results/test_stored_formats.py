@@ -173,7 +173,7 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
         lambda directory: practice.read_state(directory / "report.json"),
         lambda _: Entry.from_json(NEWER),
         lambda _: record.read({"format": "3"}, "lab"),
-        lambda _: vm_spec.from_json(NEWER),
+        lambda _: vm_spec.from_json(NEWER, "lab"),
         lambda _: open_checkpoints({"index": NEWER_INDEX}).put_back("lab", "clean"),
     ],
     ids=["run", "baseline", "rehearsal", "course", "journal", "cluster", "VMs", "checkpoint"],

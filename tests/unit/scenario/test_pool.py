@@ -487,7 +487,7 @@ class TestFirstLine:
 
 
 class TestAdvice:
-    ADD_WORKER = "add a worker: kubedrill add-node --name lab"
+    ADD_WORKER = "add a worker: kubedrill add-node"
     STATUS = "see all clusters: kubedrill status"
 
     def test_a_further_node_comes_before_a_new_cluster(self, machine: Machine) -> None:
@@ -499,7 +499,7 @@ class TestAdvice:
     def test_missing_control_planes_can_be_added(self, machine: Machine) -> None:
         machine.has("lab")
         assert refuse(Pool(name="lab"), main_drill("ha_failover")).todo[0] == (
-            "add control planes until it has 3: kubedrill add-node --control-plane --name lab"
+            "add control planes until it has 3: kubedrill add-node --control-plane"
         )
 
     def test_no_new_cluster_replaces_a_twin(self, machine: Machine) -> None:

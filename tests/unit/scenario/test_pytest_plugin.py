@@ -22,7 +22,6 @@ from kubedrill.scenario import discovery, pytest_plugin, runner
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system.shell import Result
-from kubedrill.terminal import program_name
 
 pytestmark = pytest.mark.signals
 
@@ -376,18 +375,14 @@ class TestVerdicts:
         assert "Traceback" not in shown
         assert "pytest_plugin.py" not in shown
 
-    def test_what_to_do_names_the_program_that_was_called(
-        self, pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
+    def test_what_to_do_is_shown(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
         """On the terminal, and in the JUnit file that `matrix --run` reads."""
         write(pytester, scenarios__x=drills(nowhere="no cluster", broken="no kubeconfig"))
-        for called, name in (("", "invoke"), ("yes", "kubedrill")):
-            monkeypatch.setenv(program_name.VARIABLE, called)
-            told = [pytester.runpytest("scenarios", "--junitxml=out.xml").stdout.str()]
-            told.append((pytester.path / "out.xml").read_text())
-            for text in told:
-                assert f"see `{name} status`" in text
-                assert f"run: {name} down" in text
+        told = [pytester.runpytest("scenarios", "--junitxml=out.xml").stdout.str()]
+        told.append((pytester.path / "out.xml").read_text())
+        for text in told:
+            assert "see `kubedrill status`" in text
+            assert "run: kubedrill down" in text
 
     def test_a_set_up_that_crashes_is_no_drill_without_a_verdict(
         self, pytester: pytest.Pytester, fakes: Fakes

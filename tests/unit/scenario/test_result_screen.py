@@ -21,7 +21,7 @@ from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.locks import lock_cluster
-from kubedrill.terminal import command_line, program_name
+from kubedrill.terminal import command_line
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console
 
@@ -90,7 +90,6 @@ def test_another_command_is_told_which_drill_runs(world: World) -> None:
 def test_the_users_service_is_first_and_checkup_is_next(
     tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv(program_name.VARIABLE, "yes")
     samples = {
         ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests(),
         ProbeInfo("watch", "Watch", 0.1, "watch", "kept"): requests(),

@@ -28,6 +28,7 @@ from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.record import RESTORING
 from kubedrill.system import formats, parallel
+from kubedrill.terminal.hints import name_flag
 
 # Label of a checkpoint's index volume. Its value is the index, as JSON.
 INDEX = "kubedrill.checkpoint.index"
@@ -410,7 +411,7 @@ def _require_stopped(cluster: str, containers: _Containers) -> None:
         raise KubedrillError(
             f"{cluster} cannot be saved while nodes are running",
             evidence=running,
-            todo=[f"run: kubedrill stop --name {cluster}"],
+            todo=[f"run: kubedrill stop{name_flag(cluster)}"],
         )
 
 

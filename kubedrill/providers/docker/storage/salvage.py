@@ -8,6 +8,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import engine
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, LOST, disk
+from kubedrill.terminal.hints import name_flag
 
 # Script that copies each directory in its arguments from /old to /new, and prints the copied paths.
 # It copies under a temporary name, so that the kubelet never sees half a directory. It then renames
@@ -61,6 +62,9 @@ def copy_back(
             f"volumes could not be copied to {node}; "
             f"the {engine.name()} volume {kept} still has them",
             evidence=result.stderr.strip().splitlines()[-5:],
-            todo=["check whether the disk is full: df -h", f"then: kubedrill up --name {cluster}"],
+            todo=[
+                "check whether the disk is full: df -h",
+                f"then: kubedrill up{name_flag(cluster)}",
+            ],
         )
     return result.stdout.splitlines()
