@@ -21,7 +21,6 @@ from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
 from kubedrill.system import dry_run
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.system_errors import explain_error
-from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -144,15 +143,15 @@ class DrillItem(pytest.Item):
         if name in request.names:
             return
         if self.drill.slow and not request.slow:
-            pytest.skip(f"slow; to run it: invoke scenario {name}")
+            pytest.skip(f"slow; to run it: kubedrill scenario {name}")
         # A runbook changes its cluster permanently.
         if self.drill.runbook:
-            pytest.skip(f"has no undo; to run it: invoke scenario {name}")
+            pytest.skip(f"has no undo; to run it: kubedrill scenario {name}")
         provider = self.drill.needs.get("provider", CONTAINERS)
         # A cluster that the user has named may consist of VMs.
         may_have_vms = request.cluster or f"provider={provider}" in request.settings
         if KINDS[provider].is_vm and not may_have_vms:
-            pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
+            pytest.skip(f"needs VMs; to run it: kubedrill scenario {name}")
 
     def _get_cluster(self) -> Cluster:
         """Build the drill's binaries, and find or create a cluster with the user's settings."""
@@ -266,9 +265,9 @@ class DrillItem(pytest.Item):
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         """Return only the reason of a failed drill: a traceback says nothing about a cluster."""
         if isinstance(excinfo.value, DrillFailed | DrillInconclusive):
-            text = adapt_hints(f"{type(excinfo.value).__doc__}\n{excinfo.value}")
+            text = f"{type(excinfo.value).__doc__}\n{excinfo.value}"
         elif isinstance(excinfo.value, KubedrillError):
-            text = adapt_hints(str(excinfo.value))
+            text = str(excinfo.value)
         else:
             text = str(super().repr_failure(excinfo, style))
         return SECRETS.in_text(text)
@@ -464,7 +463,7 @@ def pytest_runtest_makereport(
         item.user_properties += [
             ("verdict", verdict),
             ("cause", cause),
-            ("reason", adapt_hints(str(error))),
+            ("reason", str(error)),
         ]
     report = yield
     # pytest shows a failure in the setup phase as an error, which sets it apart from a failed

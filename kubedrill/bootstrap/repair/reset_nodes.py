@@ -1,4 +1,4 @@
-"""Detect nodes on which the user has run `kubeadm reset`, so that `invoke up` joins them again.
+"""Detect nodes on which the user has run `kubeadm reset`, so that `kubedrill up` joins them again.
 
 Such a node is reused, not recreated: it keeps its disk, and its Node object keeps its labels and
 taints. Nothing here resets a node or deletes etcd's data.
@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
+from kubedrill.terminal.hints import name_flag
 
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 # `kubeadm reset` removes all of these files. A node that still has any of them was not reset.
@@ -52,7 +53,8 @@ def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
                 f"{node.name} looks reset, but its etcd still runs; nothing was changed",
                 todo=[
                     "if you moved /etc/kubernetes and /var/lib/kubelet away, move them back",
-                    f"or finish `kubeadm reset` on that node, then run: invoke up --name {cluster}",
+                    "or finish `kubeadm reset` on that node, then run: "
+                    f"kubedrill up{name_flag(cluster)}",
                 ],
             )
 

@@ -41,8 +41,8 @@ class _CommandBuilder:
     our_flags: Sequence[str]
     kubectl_flags: Sequence[str]
 
-    def invoke(self, command: str, *words: str) -> str:
-        return shlex.join(["invoke", command, *self.our_flags, *words])
+    def kubedrill(self, command: str, *words: str) -> str:
+        return shlex.join(["kubedrill", command, *self.our_flags, *words])
 
     def kubectl(self, *words: str) -> str:
         return shlex.join(["kubectl", *self.kubectl_flags, *words])
@@ -164,7 +164,7 @@ def _log_in(name: str, context: str, kubeconfig: str) -> Login:
         try:
             login = Login.of(f"{PREFIX}{cluster_name}", kubeconfig)
         except NotFound as error:
-            merge = shlex.join(["invoke", "kubeconfig", "--merge", "--name", cluster_name])
+            merge = shlex.join(["kubedrill", "kubeconfig", "--merge", "--name", cluster_name])
             todo = [f"if the cluster exists: {merge}", *error.todo]
             raise NotFound(error.what, evidence=error.evidence, todo=todo) from error
     login.begin()
@@ -177,7 +177,7 @@ def _read_inventory(login: Login, namespace: str) -> Inventory:
     except CommandFailed as error:
         if "forbidden" not in error.output:
             raise
-        rbac = shlex.join(["invoke", "doctor", "--context", login.context, "--rbac"])
+        rbac = shlex.join(["kubedrill", "doctor", "--context", login.context, "--rbac"])
         todo = [] if namespace else ["examine a namespace of yours: --namespace NAME"]
         todo.append(f"print the permissions for an administrator: {rbac}")
         raise KubedrillError(
@@ -220,7 +220,7 @@ def _build_proof_commands(
     if disruption is Disruption.ROLLOUT or workload.kind == "DaemonSet":
         restart = ("rollout", "restart", workload.kind.lower(), workload.name)
         return [
-            commands.invoke("measure", "--service", workload.address()),
+            commands.kubedrill("measure", "--service", workload.address()),
             commands.kubectl("--namespace", workload.namespace, *restart),
         ]
     # If there is no node to drain, the drill would refuse to run.
@@ -232,7 +232,7 @@ def _build_proof_commands(
     # up.
     if placement.explain_pinning(workload, inventory, placement.HOST_LABEL):
         return []
-    return [commands.invoke("checkup", "--prove", str(workload))]
+    return [commands.kubedrill("checkup", "--prove", str(workload))]
 
 
 def _list_advice(
@@ -251,7 +251,7 @@ def _list_advice(
         flags = ["--namespace", namespace] if namespace else []
         flags += [f"--allow={text}" for text in gate.allowed]
         flags += [f"--accept={text}" for text in gate.accepted]
-        command = commands.invoke("checkup", *flags, "--patch", "FILE")
+        command = commands.kubedrill("checkup", *flags, "--patch", "FILE")
         yield f"to write the patches to a file: {command}"
     elif patch and problems:
         yield f"no change is safe to make for you, so {patch} is empty"

@@ -1,4 +1,4 @@
-"""Copy the images of `invoke load` to new nodes, and remove images that a later load replaced.
+"""Copy the images of `kubedrill load` to new nodes, and remove images that a later load replaced.
 
 There is no separate list of loaded images. Instead, each loaded name has a label in the nodes'
 containerd. So checkpoints include this information, and `crictl rmi` on all nodes erases it. Images
@@ -29,6 +29,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES, CheckpointStore, Node, Pr
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import parallel, paths
 from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.hints import name_flag
 
 _T = TypeVar("_T")
 # Safety margin in seconds when a layer's age is compared with a checkpoint's age, because the two
@@ -112,7 +113,9 @@ def copy_to_new_nodes(
         except (KubedrillError, OSError) as error:
             reason = error.what if isinstance(error, KubedrillError) else error.strerror
             console.say(f"{title} could not be copied to {target_names}: {reason}")
-            console.say(f"to load it again: invoke load {shlex.quote(title)} --name {cluster_name}")
+            console.say(
+                f"to load it again: kubedrill load {shlex.quote(title)}{name_flag(cluster_name)}"
+            )
 
 
 def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> None:

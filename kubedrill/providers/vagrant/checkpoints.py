@@ -19,6 +19,7 @@ from kubedrill.host import facts
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.spec import Vm, VmCluster, from_json
+from kubedrill.terminal.hints import name_flag
 
 _PREFIX = "checkpoint-"
 
@@ -36,7 +37,7 @@ class CheckpointFiles:
 
     @property
     def index(self) -> Path:
-        """Path of the index. `invoke prune` keeps the boxes and disks that an index mentions."""
+        """Path of the index. `kubedrill prune` keeps the boxes and disks that an index mentions."""
         return self.cluster_directory / f"{_PREFIX}{self.name}.json"
 
     @property
@@ -50,7 +51,7 @@ class CheckpointFiles:
 
     def cluster(self) -> VmCluster:
         """Return the description of the cluster as it was saved."""
-        return from_json(self.index.read_text())
+        return from_json(self.index.read_text(), self.cluster_directory.name)
 
     def summary(self) -> Checkpoint:
         """Return the checkpoint's name, time, nodes, size and network."""
@@ -78,13 +79,15 @@ class CheckpointFiles:
     def _require_savable(self, cluster: VmCluster, hypervisor: Hypervisor) -> None:
         """Raise unless the cluster has nodes, all are stopped, and the checkpoint's name is new."""
         if not cluster.vms:
-            raise NotFound(f"the cluster {cluster.name} has no nodes", todo=["see: invoke status"])
+            raise NotFound(
+                f"the cluster {cluster.name} has no nodes", todo=["see: kubedrill status"]
+            )
         if self.index.exists():
             raise KubedrillError(
                 f"{cluster.name} already has a checkpoint '{self.name}'; nothing was changed",
                 todo=[
                     "choose another name, or: "
-                    f"invoke checkpoint --remove {self.name} --name {cluster.name}"
+                    f"kubedrill checkpoint --remove {self.name} --name {cluster.name}"
                 ],
             )
         running = [vm.name for vm in cluster.vms if hypervisor.state(vm.domain) != "stopped"]
@@ -92,7 +95,7 @@ class CheckpointFiles:
             raise KubedrillError(
                 f"{cluster.name} cannot be saved while nodes are running",
                 evidence=running,
-                todo=[f"run: invoke stop --name {cluster.name}"],
+                todo=[f"run: kubedrill stop{name_flag(cluster.name)}"],
             )
 
     def _write_index(self, cluster: VmCluster) -> None:
@@ -117,7 +120,7 @@ class CheckpointFiles:
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
-                todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
+                todo=[f"create it: kubedrill checkpoint {self.name} --name {cluster}"],
             )
         needed = set()
         for vm in self.cluster().vms:
@@ -129,7 +132,7 @@ class CheckpointFiles:
             raise KubedrillError(
                 f"files of the checkpoint '{self.name}' are missing; nothing was restored",
                 evidence=missing,
-                todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],
+                todo=[f"see the other checkpoints: kubedrill checkpoint --list --name {cluster}"],
             )
 
     def restore_disk(self, vm: Vm, hypervisor: Hypervisor) -> None:

@@ -69,8 +69,8 @@ class Services:
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
         has_table: whether the report has a table that shows which Services were spared. Notes and
             warnings about that are then left out.
-        is_rehearsal: whether this is `invoke rehearse`, which has itself installed the application
-            on the workers. Their data may then be deleted.
+        is_rehearsal: whether this is `kubedrill rehearse`, which has itself installed the
+            application on the workers. Their data may then be deleted.
     """
 
     def __init__(self, lab: _MeasuringLab, name_context: Callable[[], str]) -> None:

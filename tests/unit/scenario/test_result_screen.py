@@ -21,7 +21,7 @@ from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.locks import lock_cluster
-from kubedrill.terminal import command_line, program_name
+from kubedrill.terminal import command_line
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console
 
@@ -90,7 +90,6 @@ def test_another_command_is_told_which_drill_runs(world: World) -> None:
 def test_the_users_service_is_first_and_checkup_is_next(
     tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv(program_name.VARIABLE, "yes")
     samples = {
         ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests(),
         ProbeInfo("watch", "Watch", 0.1, "watch", "kept"): requests(),
@@ -131,7 +130,9 @@ def test_the_users_service_is_first_and_checkup_is_next(
     run = replace(
         run,
         invocation=replace(
-            run.invocation, command="invoke scenario drain", cluster_flags=("--context", "my prod")
+            run.invocation,
+            command="kubedrill scenario drain",
+            cluster_flags=("--context", "my prod"),
         ),
     )
     run = recoveries.add_to_run(run, {lane.name: of_lane for lane, of_lane in samples.items()})
@@ -176,7 +177,7 @@ def test_the_second_run_of_a_command_names_the_first(world: World, capsys: Captu
         (first, directory), (second, other_directory) = world.run(good), world.run(good)
     finally:
         command_line.remember(CommandLine())
-    assert first.invocation.command == "invoke scenario a-drill --header 'X-Key: ...'"
+    assert first.invocation.command == "kubedrill scenario a-drill --header 'X-Key: ...'"
     assert (first.invocation.previous, second.invocation.previous) == ("", directory.name)
     assert capsys.readouterr().out.count("before: passed") == 1
     assert f'href="../{directory.name}/index.html"' in page.render(
