@@ -10,11 +10,12 @@ from typing import Any, NamedTuple
 from kubedrill.application import secret_objects
 from kubedrill.application.metadata import api_group
 from kubedrill.application.omissions import Omission
-from kubedrill.application.sources import files, parsing
+from kubedrill.application.sources import files
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
+from kubedrill.system.documents import measuring, parsing
 
 # The keys and indexes that lead to a field of an object.
 FieldPath = tuple[str | int, ...]
@@ -283,7 +284,7 @@ def _fill_object(item: Located, written: Any) -> None:
     if not isinstance(name, str):
         raise item.invalid(f"the {item['kind']} has no name")
     if _VARIABLE.search(f"{name} {namespace}"):
-        raise item.invalid(parsing.UNRENDERED_MESSAGE)
+        raise item.invalid(measuring.UNRENDERED_MESSAGE)
     item.has_explicit_namespace = bool(namespace)
 
 

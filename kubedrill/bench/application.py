@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kubedrill.bench.figures import Figure, Reading, build_figure, find_highest_load
 from kubedrill.host import kubectl
-from kubedrill.kube.access import kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig_files, kubeconfig_values
 from kubedrill.probes import http
 from kubedrill.scenario import workload
 from kubedrill.system import shell
@@ -76,10 +76,8 @@ def _read_proxy_url(kubeconfig: Path) -> str:
     The kubeconfig is parsed here because kubedrill's usual reader, `Credentials`, imports the
     kubernetes library. That would add half a second of CPU time to the measurement.
     """
-    document = kubeconfig_yaml.parse(kubeconfig.read_text())
-    for entry in kubeconfig_yaml.items(document, "clusters"):
-        cluster = kubeconfig_yaml.get(entry, "cluster")
-        proxy_url = kubeconfig_yaml.scalar(kubeconfig_yaml.get(cluster, "proxy-url"))
+    for entry in kubeconfig_values.list_items(kubeconfig_files.load(kubeconfig), "clusters"):
+        proxy_url = kubeconfig_values.read_text(entry["cluster"], "proxy-url")
         if proxy_url:
             return proxy_url
     return ""

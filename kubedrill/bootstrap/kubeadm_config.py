@@ -23,6 +23,8 @@ from kubedrill.config.node_paths import PATCHES as PATCHES
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE, unique_taints
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.network import API_PORT, Addresses, etcd_client, to_yaml
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget
 
 INIT_CONFIG = "/etc/kubernetes/kubeadm-init.yaml"
 JOIN_CONFIG = "/etc/kubernetes/kubeadm-join.yaml"
@@ -448,7 +450,7 @@ def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
     """
     fields = {}
     for name, value in spec.extra_args.get(component, {}).items():
-        fields[name] = yaml.safe_load(value) if isinstance(value, str) else value
+        fields[name] = loading.load(value, Budget(name)) if isinstance(value, str) else value
     return fields
 
 

@@ -12,6 +12,8 @@ from functools import cached_property
 from pathlib import Path
 
 from kubedrill.application.objects import FieldPath, Located
+from kubedrill.system.documents import reading
+from kubedrill.system.documents.limits import MANIFESTS, OverLimit
 
 _CHART_NAME = re.compile(r"""^name:\s*["']?([\w.-]+)""", re.MULTILINE)
 # Levels of directories below the current one in which charts are searched.
@@ -58,8 +60,8 @@ class ChartIndex:
 
 def _read_text(file: Path) -> str:
     try:
-        return file.read_text(errors="replace")
-    except OSError:  # the finding is still shown, at the first line
+        return reading.read_text(file, MANIFESTS).replace("\r\n", "\n")
+    except (OSError, OverLimit):  # the finding is still shown, at the first line
         return ""
 
 

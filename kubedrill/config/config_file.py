@@ -6,26 +6,25 @@ spaces, and Markdown fences.
 
 from __future__ import annotations
 
-import json
 import re
-import sys
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from kubedrill.config import file_kinds, yaml_errors
+from kubedrill.config import file_kinds
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import loading, reading, yaml_errors
+from kubedrill.system.documents.limits import Budget, Malformed, shorten_problems
 from kubedrill.system.paths import expand_home
 
 # Unicode spaces that word processors, web pages and Chinese keyboards insert. YAML does not treat
 # them as whitespace.
 _ODD_SPACES = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
-_QUOTED = r'"(?:\\.|[^"\\\n])*"' + r"|'[^'\n]*'"
+_QUOTED = r'"(?:\\.|[^"\\\n])*"?' + r"|'[^'\n]*'"
 # The three places in which `_parse` replaces such characters with plain spaces. In the last two it
-# also replaces tabs, which YAML allows there but PyYAML refuses. Quoted text is left alone.
+# also replaces tabs, which YAML allows there but libyaml may refuse. Quoted text is left alone.
 _ODD_INDENT = rf"^[ {_ODD_SPACES}]*[{_ODD_SPACES}][ {_ODD_SPACES}]*"
 _AFTER_SEPARATOR = rf"(?<=[-:,{{\[])[ \t{_ODD_SPACES}]+"
 _AT_LINE_END = rf"(?<![ \t{_ODD_SPACES}])[ \t{_ODD_SPACES}]+(?=[#\r]|$)"
@@ -44,56 +43,6 @@ _KUBEADM_API_VERSION = re.compile(
 _SIGN_OF_KIND_TOOL = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
 # The keys of a ConfigMap in which kubeadm keeps its documents.
 _CONFIG_MAP_KEYS = ("ClusterConfiguration", "kubelet", "config.conf")
-# `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
-_SYNTAX_ERRORS = (yaml.YAMLError, ValueError, RecursionError)
-_NULL_TAG = "tag:yaml.org,2002:null"
-_MERGE_TAG = "tag:yaml.org,2002:merge"
-
-
-class _Loader(yaml.SafeLoader):
-    """YAML loader that returns scalars as text, and rejects a mapping with the same key twice.
-
-    Plain YAML reads 1.40 as the number 1.4, and `on` as true. The later validation knows each key's
-    type, and converts the text itself. Duplicate keys are invalid YAML, but PyYAML would silently
-    keep the last value.
-    """
-
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        """Return the mapping, or raise an error if a key appears twice."""
-        counts = Counter(key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode))
-        for key, _ in node.value:
-            is_repeated = isinstance(key, yaml.ScalarNode) and counts[key.value] > 1
-            if is_repeated and key.value != "<<":  # YAML's merge key may be repeated
-                raise yaml.constructor.ConstructorError(
-                    None, None, f"the key '{key.value}' appears twice", key.start_mark
-                )
-        return super().construct_mapping(node, deep)
-
-    def construct_scalar(self, node: yaml.ScalarNode | yaml.MappingNode) -> Any:
-        """Return a scalar's text. Unicode spaces around an unquoted scalar are stripped."""
-        text = super().construct_scalar(node)
-        is_unquoted = isinstance(node, yaml.ScalarNode) and node.style is None
-        return text.strip() if is_unquoted else text
-
-
-def _select_resolvers(is_wanted: Callable[[str], bool]) -> dict[Any, Any]:
-    """Return some of the rules by which PyYAML guesses the type (the tag) of a scalar."""
-    selected = {}
-    for first_character, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items():
-        selected[first_character] = [(tag, pattern) for tag, pattern in resolvers if is_wanted(tag)]
-    return selected
-
-
-_Loader.yaml_implicit_resolvers = _select_resolvers(lambda tag: tag in (_NULL_TAG, _MERGE_TAG))
-
-
-class _TypedLoader(_Loader):
-    """YAML loader that knows numbers and truth values, which Kubernetes' own files need."""
-
-
-_TypedLoader.yaml_implicit_resolvers = _select_resolvers(
-    lambda tag: not tag.endswith(("timestamp", "value"))
-)
 
 
 class ConfigFile:
@@ -118,6 +67,9 @@ class ConfigFile:
         self.content = content
         self.is_kubeadms = is_kubeadms
         self._root = root
+        # For the YAML that is embedded in the file's values.
+        self.budget = Budget(name)
+        self._children: dict[yaml.Node | None, dict[object, tuple[int, yaml.Node]]] = {}
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
         # If this file is a part of a saved twin: the names of that twin's own files.
         self.twin_files: Sequence[str] = ()
@@ -170,15 +122,22 @@ class ConfigFile:
         line = None
         node = self._root
         for key in self._find_original_path(path):
-            children: dict[object, tuple[int, yaml.Node]] = {}
-            for child_key, child_line, child in _list_children(node):
-                children[normalize_key(child_key)] = (child_line, child)
-                if child_key == key:  # the exact spelling wins over similar ones
-                    break
-            if normalize_key(key) not in children:
+            children = self._index_children(node)
+            # The exact spelling wins over similar ones.
+            child = children.get((key,)) or children.get(normalize_key(key))
+            if child is None:
                 break
-            line, node = children[normalize_key(key)]
+            line, node = child
         return line
+
+    def _index_children(self, node: yaml.Node | None) -> dict[object, tuple[int, yaml.Node]]:
+        """Return the line and the node of each child, under `(key,)` and the normalized key."""
+        if node not in self._children:
+            children = self._children[node] = {}
+            for key, line, child in _list_children(node):
+                children.setdefault((key,), (line, child))
+                children[normalize_key(key)] = (line, child)
+        return self._children[node]
 
     def _find_original_path(self, path: Sequence[object]) -> Sequence[object]:
         """Return the path that a key had before the file was translated."""
@@ -210,8 +169,8 @@ def read_other(file: Path, advice: Sequence[str]) -> ConfigFile:
     """Read a file that describes no cluster. `advice` goes with an error in its syntax."""
     name, text = _read_text(file)
     try:
-        root, content = _parse(text, is_kubeadms=False)
-    except _SYNTAX_ERRORS as error:
+        root, content = _parse(name, text, is_kubeadms=False)
+    except Malformed as error:
         evidence = _explain_syntax_error(error, text)
         raise InvalidSpec(f"{name} is not YAML", evidence=evidence, todo=advice) from error
     return _build_file(name, text, root, content, advice, is_kubeadms=False)
@@ -220,12 +179,14 @@ def read_other(file: Path, advice: Sequence[str]) -> ConfigFile:
 def _read_text(config: Path) -> tuple[str, str]:
     """Return a file's name for messages, and its text."""
     is_stdin = str(config) == "-"
-    name = "standard input" if is_stdin else str(config)
+    name = reading.STDIN if is_stdin else str(config)
     try:
-        data = sys.stdin.buffer.read() if is_stdin else expand_home(config).read_bytes()
+        data = (
+            reading.read_standard_input() if is_stdin else reading.read_bytes(expand_home(config))
+        )
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
-    return name, _MARKDOWN_FENCES.sub("", decode_text(data, name))
+    return name, _MARKDOWN_FENCES.sub("", reading.decode(data))
 
 
 def _build_file(
@@ -240,7 +201,7 @@ def _build_file(
     if content is None:  # an empty file is valid: every key is optional
         return ConfigFile(name, {}, None)
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
-        hints = list(_find_missing_spaces(text.splitlines()))
+        hints = shorten_problems(_find_missing_spaces(text.splitlines()))
         raise InvalidSpec(
             f"{name} does not contain keys and values",
             evidence=hints or [f"its content is a YAML {type(content).__name__}"],
@@ -252,8 +213,8 @@ def _build_file(
 def _parse_or_explain(name: str, text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
     """Return a file's YAML tree and content, or raise InvalidSpec with the most helpful reason."""
     try:
-        return _parse(text, is_kubeadms=is_kubeadms)
-    except _SYNTAX_ERRORS as error:
+        return _parse(name, text, is_kubeadms=is_kubeadms)
+    except Malformed as error:
         file_kinds.require_no_template(name, text)
         if not is_kubeadms:
             file_kinds.require_no_manifests(name, text)
@@ -265,109 +226,66 @@ def _blank_unless_quoted(match: re.Match[str]) -> str:
     return match["quoted"] or " " * len(match[0])
 
 
-def _parse(text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
+def _parse(name: str, text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None, Any]:
     """Return the tree of a YAML text, which knows the lines, and its content."""
     text = _SPACING.sub(_blank_unless_quoted, text)
-    root: yaml.Node | None
-    loader: _Loader
-    if is_kubeadms:
-        loader = _TypedLoader(text)
-        root = _join_by_kind(text)
-    else:
-        loader = _Loader(text)
-        problem = "a second configuration begins here; write it to a file of its own"
-        root = only_document(loader, problem)
-    content = None if root is None else loader.construct_document(root)
+    loader = loading.SettingsLoader if is_kubeadms else loading.TextLoader
+    documents = loading.compose(text, Budget(name), loader)
+    root = _join_by_kind(documents, name) if is_kubeadms else loading.select_only(documents, name)
+    content = None if root is None else loading.construct(root, name, loader)
     return root, content
 
 
-def _join_by_kind(text: str) -> yaml.MappingNode:
+def _join_by_kind(documents: Iterable[yaml.Node], name: str) -> yaml.MappingNode:
     """Return one mapping with each document of kubeadm's under its kind."""
     pairs = []
-    for document in _unpack_config_maps(yaml.compose_all(text, _TypedLoader)):
+    for document in _unpack_config_maps(documents, Budget(name)):
         kinds = [value for key, _, value in _list_children(document) if key == "kind"]
         if not kinds:
-            raise yaml.composer.ComposerError(
-                None, None, "this document has no kind", document.start_mark
-            )
+            raise Malformed(name, document.start_mark.line + 1, "this document has no kind")
         pairs.append((kinds[0], document))
     return yaml.MappingNode("tag:yaml.org,2002:map", pairs)
 
 
-def _unpack_config_maps(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
+def _unpack_config_maps(documents: Iterable[yaml.Node], budget: Budget) -> Iterator[yaml.Node]:
     """Yield documents. Replace ConfigMaps, and lists of them, with the documents that they hold."""
     for document in documents:
         fields = {key: value for key, _, value in _list_children(document)}
         kind = fields["kind"].value if "kind" in fields else ""
         if kind == "List" and isinstance(fields.get("items"), yaml.SequenceNode):
-            yield from _unpack_config_maps(fields["items"].value)
+            yield from _unpack_config_maps(fields["items"].value, budget)
         elif kind == "ConfigMap":
             for key, line, value in _list_children(fields.get("data")):
                 if key in _CONFIG_MAP_KEYS:
                     # Pad with empty lines, so that line numbers refer to the outer file.
                     text = "\n" * line + str(value.value)
-                    yield from _unpack_config_maps(yaml.compose_all(text, _TypedLoader))
-        elif document.tag != _NULL_TAG:
+                    budget.spend(0, line)
+                    yield from loading.compose(text, budget)
+        else:
             yield document
 
 
-def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
-    """Return the root node of the only non-empty YAML document; None if there is none.
-
-    Raises:
-        yaml.YAMLError: the text is not YAML, or has a second document. `problem` is the message for
-            the latter.
-    """
-    documents = []
-    while loader.check_node():
-        node = loader.get_node()
-        if node is not None and node.tag != _NULL_TAG:
-            documents.append(node)
-    if len(documents) > 1:
-        raise yaml.composer.ComposerError(None, None, problem, documents[1].start_mark)
-    return documents[0] if documents else None
-
-
-def decode_text(data: bytes, name: str) -> str:
-    """Return the text of a YAML or JSON file. Raise InvalidSpec if it is in no Unicode encoding."""
-    # YAML (section 5.2 of its specification) detects the encoding from the first bytes in the same
-    # way as JSON.
-    encoding = json.detect_encoding(data)
-    try:
-        return data.decode(encoding)
-    except UnicodeDecodeError as error:
-        readable_text = data[: error.start].decode(encoding, errors="replace")
-        line = max(len(readable_text.splitlines()), 1)
-        raise InvalidSpec(
-            f"{name} is not YAML",
-            evidence=[f"line {line}: this is not text in {encoding.removesuffix('-sig').upper()}"],
-            todo=["save the file as UTF-8 in your editor"],
-        ) from error
-
-
-def _explain_syntax_error(error: Exception, text: str, *, is_secret: bool = False) -> list[str]:
+def _explain_syntax_error(error: Malformed, text: str, *, is_secret: bool = False) -> list[str]:
     """Return where and why a text is not YAML.
 
     Args:
         is_secret: quote no line, because the text may hold a token.
     """
-    if isinstance(error, yaml.reader.ReaderError):
-        line = text.count("\n", 0, error.position) + 1
-        return [f"line {line}: the character U+{error.character:04X} is not allowed"]
-    if not isinstance(error, yaml.MarkedYAMLError) or error.problem_mark is None:
-        return str(error).splitlines()
+    cause = error.__cause__
+    if not isinstance(cause, yaml.MarkedYAMLError) or cause.problem_mark is None:
+        return [f"line {error.line}: {error.why}"]
     lines = text.splitlines()
-    index = error.problem_mark.line  # PyYAML counts lines from 0
-    first_index = error.context_mark.line if error.context_mark else index
-    hints = list(_find_missing_spaces(lines[: index + 1], first_index))
+    index = cause.problem_mark.line  # PyYAML counts lines from 0
+    first_index = cause.context_mark.line if cause.context_mark else index
+    hints = shorten_problems(_find_missing_spaces(lines[: index + 1], first_index))
     if hints and not is_secret:
         return hints
     wrong_line = lines[index] if index < len(lines) else ""
     is_tab_indented = wrong_line.strip(" ").startswith("\t")
-    problem = "indent with spaces, not with a tab" if is_tab_indented else error.problem
+    problem = "indent with spaces, not with a tab" if is_tab_indented else cause.problem
     if is_secret or not wrong_line.strip():
         return [yaml_errors.hide_values(f"line {index + 1}: {problem}")]
-    return [f"line {index + 1}: {problem}: {wrong_line.strip()}"]
+    return shorten_problems([f"line {index + 1}: {problem}: {wrong_line.strip()}"])
 
 
 def _find_missing_spaces(lines: Sequence[str], first: int = 0) -> Iterator[str]:
@@ -383,13 +301,14 @@ def _list_children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.N
     """Yield the key, the line and the node of each value in a mapping or a list."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
-            yield key.value, key.start_mark.line + 1, value
+            if isinstance(key, yaml.ScalarNode):
+                yield key.value, key.start_mark.line + 1, value
     elif isinstance(node, yaml.SequenceNode):
         for index, item in enumerate(node.value):
             yield index, item.start_mark.line + 1, item
             # Also yield an item under its `name`, so that a path can name one of kubeadm's flags.
             for field, line, field_value in _list_children(item):
-                if field == "name":
+                if field == "name" and isinstance(field_value, yaml.ScalarNode):
                     yield field_value.value, line, item
 
 

@@ -9,11 +9,11 @@ from kubedrill.errors import InvalidSpec
 LIKE_FLAG_ADVICE = "or read the settings from the running cluster: --like CONTEXT"
 # Placeholders of Jinja, Go templates and Helm ({{ }}, {%), envsubst and Terraform (${ }, %{), and
 # ERB (<%).
-_PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%|\$\{\w[^}]*\}|%\{ ?(if|for)\b|<%")
+_PLACEHOLDER = re.compile(r"\{\{.{0,200}?\}\}|\{%|\$\{\w[^}]{0,200}\}|%\{ ?(if|for)\b|<%")
 _COMMENT = re.compile(r"(^|\s)#.*")
 # An apiVersion in a group such as infrastructure.cluster.x-k8s.io, in YAML or JSON.
 _CLUSTER_API_VERSION = re.compile(
-    r"""^[\s"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M
+    r"""^[ \t"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M
 )
 _KIND_LINE = re.compile(r"^kind:\s*(\w+)", re.MULTILINE)
 _METADATA_LINE = re.compile(r"^metadata:", re.MULTILINE)

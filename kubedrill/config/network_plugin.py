@@ -23,6 +23,8 @@ from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import Text, Word
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import redaction
+from kubedrill.system.documents import reading
+from kubedrill.system.documents.limits import MANIFESTS
 from kubedrill.system.paths import expand_home
 
 # Tags for the two forms of `network`. pydantic includes them in an error's location, from which
@@ -31,8 +33,6 @@ _NAME_TAG = "<name>"
 _PLUGIN_TAG = "<plugin>"
 FORM_TAGS = (_NAME_TAG, _PLUGIN_TAG)
 HOW_TO_INSTALL = "network: {chart: DIRECTORY, values: [FILE]}"
-_MOST_MEBIBYTES = 16
-_MOST_BYTES = _MOST_MEBIBYTES * 2**20
 _MOST_FILES = 5000
 _HOW_TO_CORRECT = "nothing was created; correct the settings and run the command again"
 
@@ -163,10 +163,10 @@ def with_digest(plugin: NetworkPlugin) -> NetworkPlugin:
     try:
         for count, file in enumerate(_list_files(plugin), 1):
             size += file.stat().st_size
-            if size > _MOST_BYTES or count > _MOST_FILES:
-                limits = f"{_MOST_MEBIBYTES} MiB in {_MOST_FILES} files"
+            if size > MANIFESTS.max_bytes or count > _MOST_FILES:
+                limits = f"{MANIFESTS.max_bytes >> 20} MiB in {_MOST_FILES} files"
                 raise InvalidSpec(f"the files of `network` exceed {limits}", todo=[_HOW_TO_CORRECT])
-            digest.update(file.read_bytes())
+            digest.update(reading.read_bytes(file, MANIFESTS))
     except OSError as error:
         message = f"network: cannot read {error.filename}: {error.strerror}"
         raise InvalidSpec(message, todo=[_HOW_TO_CORRECT]) from error

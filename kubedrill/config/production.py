@@ -14,6 +14,8 @@ from typing import Any
 import yaml
 
 from kubedrill.system import redaction
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget, Malformed
 
 # Reasons that the user is shown for a setting that is left out.
 WHY_NO_SERVERS = "it names a server outside the cluster"
@@ -158,8 +160,8 @@ def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
         The new text, or None if nothing usable is left; and the dotted paths of the removed items.
     """
     try:
-        documents = list(yaml.safe_load_all(text))
-    except yaml.YAMLError:
+        documents = loading.load_all(text, Budget("the file of a component"))
+    except Malformed:
         documents = [text]
     if not all(isinstance(document, dict | list | None) for document in documents):
         # The file has no structure, so it stays or goes as a whole.

@@ -57,6 +57,7 @@ from kubedrill.config.value_types import (
 from kubedrill.config.value_types import did_you_mean as did_you_mean
 from kubedrill.config.value_types import valid_name as valid_name
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents.limits import MAX_PROBLEMS, shorten_problems
 
 # All node addresses must fit into one /24 (kube/network.py). In practice, the host runs out of
 # cores much earlier.
@@ -585,7 +586,7 @@ def load_mapping(
     context: str = "",
     line: Callable[[Sequence[object]], int | None] = lambda _: None,
 ) -> ClusterSpec:
-    """Validate raw settings and return a `ClusterSpec`, or raise InvalidSpec with all mistakes.
+    """Validate raw settings and return a `ClusterSpec`, or raise InvalidSpec with the mistakes.
 
     Args:
         source: where the settings come from, for the error.
@@ -605,10 +606,10 @@ def load_mapping(
 def _convert_validation_error(
     error: ValidationError, source: str, find_line: Callable[[Sequence[object]], int | None]
 ) -> InvalidSpec:
-    """Return an error that lists each mistake, with its line in the user's file if it has one."""
+    """Return an error that lists the first mistakes, each with its line if it has one."""
     evidence = []
     has_wrong_version_in_file = False
-    for problem in error.errors():
+    for problem in error.errors()[: MAX_PROBLEMS + 1]:
         for path, reason in _explain_pydantic_error(problem):
             line_number = find_line(path)
             evidence.append(f"line {line_number}: {reason}" if line_number else reason)
@@ -619,7 +620,7 @@ def _convert_validation_error(
         newest = versions.newest_minor()
         todo.append(f"or override the version in the file: --kubernetes {newest}")
     message = f"invalid cluster configuration ({source})"
-    return InvalidSpec(message, evidence=evidence, todo=todo)
+    return InvalidSpec(message, evidence=shorten_problems(evidence), todo=todo)
 
 
 def _list_node_keys(control_planes: int, workers: int) -> tuple[str, ...]:

@@ -9,7 +9,6 @@ import difflib
 import importlib
 import pkgutil
 import re
-import tomllib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -22,6 +21,7 @@ from kubedrill.course import curriculum
 from kubedrill.course.syllabus import LANGUAGES
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.model import Fault
+from kubedrill.system.documents import loading, reading
 
 LABS_DIRECTORY = Path(__file__).parent / "labs"
 # The documentation that a candidate may open in the CKA.
@@ -205,14 +205,14 @@ class CourseLab(_Strict):
 def load_labs() -> tuple[CourseLab, ...]:
     """Return all labs, the easiest level first."""
     labs = [
-        parse_lab(path.stem, path.read_text("utf-8"))
+        parse_lab(path.stem, reading.read_text(path))
         for path in sorted(LABS_DIRECTORY.glob("*.toml"))
     ]
     return tuple(sorted(labs, key=lambda lab: (lab.level, lab.minutes, lab.name)))
 
 
 def parse_lab(name: str, text: str) -> CourseLab:
-    return CourseLab.model_validate({**tomllib.loads(text), "name": name})
+    return CourseLab.model_validate({**loading.load_toml(text, f"{name}.toml"), "name": name})
 
 
 def find_lab(name: str) -> CourseLab:
@@ -223,7 +223,7 @@ def find_lab(name: str) -> CourseLab:
         raise InvalidSpec(
             f"there is no lab '{name}'{guess}", todo=["see all labs: kubedrill course --list"]
         )
-    return parse_lab(name, (LABS_DIRECTORY / f"{name}.toml").read_text("utf-8"))
+    return parse_lab(name, reading.read_text(LABS_DIRECTORY / f"{name}.toml"))
 
 
 def expand_node_names(text: str, cluster: str) -> str:

@@ -11,6 +11,8 @@ from kubedrill.config.spec import did_you_mean
 from kubedrill.endpoints.parts import SetUpParts, advise_rendered_file, list_node_words
 from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import reading
+from kubedrill.system.documents.limits import LOAD_BALANCER
 from kubedrill.system.paths import expand_home
 
 DEFAULT = "default"
@@ -20,7 +22,6 @@ SHIPPED = Path(__file__).parent / "setups"
 # Advice for error messages.
 SEE_THE_GUIDE = "see docs/test-your-load-balancer.md"
 _MAX_ENTRIES = 200
-_MAX_FILE_KIB = 256
 # Stands for the path of keepalived.conf in a set-up without one, which has a single set of files.
 _NO_KEEPALIVED = ""
 # Matches {{ x }}, {% or <name> in a line, unless a comment or a quote begins before it.
@@ -110,14 +111,14 @@ def _list_paths(directory: Path) -> list[str]:
 
 
 def _read_start(file: Path) -> str:
-    """Return the start of a file as text, to recognize its type; '' if it is unreadable.
-
-    Removing NUL characters makes UTF-16 recognizable, too.
-    """
+    """Return the start of a file as text, to recognize its type; '' if it is unreadable."""
     if not os.access(file, os.R_OK):
         return ""
-    with file.open(encoding="utf-8-sig", errors="ignore") as stream:
-        return stream.read(_MAX_FILE_KIB * 1024).replace("\0", "")
+    return _unify_line_ends(reading.decode(reading.read_start(file, LOAD_BALANCER.max_bytes)))
+
+
+def _unify_line_ends(text: str) -> str:
+    return re.sub(r"\r\n?", "\n", text)
 
 
 def _read_files(directory: Path, paths: dict[str, str]) -> Files:
@@ -131,11 +132,10 @@ def _read_files(directory: Path, paths: dict[str, str]) -> Files:
 
 def _read_file(directory: Path, path: str) -> ConfigSource:
     file = directory / path
-    if file.stat().st_size > _MAX_FILE_KIB * 1024:
-        raise InvalidSpec(f"{file} is larger than {_MAX_FILE_KIB} KiB")
-    text = file.read_text(encoding="utf-8-sig", errors="replace")
+    text = _unify_line_ends(reading.read_text(file, LOAD_BALANCER))
     if "\0" in text:
         raise InvalidSpec(f"{file} is no text in UTF-8", todo=["binaries cannot be used"])
+    reading.require_unicode(text, str(file), comment_signs="#!")
     return ConfigSource(path, text.removesuffix("\n") + "\n")
 
 

@@ -8,6 +8,7 @@ from kubedrill.config.adapting.file_collector import FileCollector
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents.limits import shorten_problems
 from kubedrill.twin.saved import twin_edits
 
 
@@ -37,7 +38,7 @@ def load_referenced_files(spec: ClusterSpec, file: ConfigFile, directory: Path) 
     if collector.problems:
         raise InvalidSpec(
             f"files that {file.name} needs cannot be used",
-            evidence=list(dict.fromkeys(collector.problems)),
+            evidence=shorten_problems(dict.fromkeys(collector.problems)),
             todo=[
                 f"nothing was created; put them beside the configuration, in {directory.absolute()}"
             ],

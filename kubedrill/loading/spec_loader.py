@@ -14,6 +14,8 @@ from kubedrill.config.differences import describe_overrides
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec, key_of, load_mapping
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget
 from kubedrill.system.paths import expand_home
 
 
@@ -78,6 +80,7 @@ def _load(
         settings = subnets.replace_unusable(settings, from_flags)
     source = _name_sources(file, has_flags=bool(from_flags))
     spec = load_mapping(settings, source=source, line=find_line)
+    _require_readable_fields(spec, source)
     if isinstance(spec.network, NetworkPlugin):
         spec = spec.model_copy(update={"network": network_plugin.with_digest(spec.network)})
     if _has_component_settings(spec):
@@ -87,6 +90,16 @@ def _load(
 
         spec = unchanged_twin.mark(spec, directory, from_flags.keys())
     return spec
+
+
+def _require_readable_fields(spec: ClusterSpec, source: str) -> None:
+    """Check the fields that are stored as YAML text, which `up` parses only when nodes run."""
+    budget = Budget(source)
+    for component in ("kubeletConfig", "kubeProxy"):
+        for field, value in spec.extra_args.get(component, {}).items():
+            if isinstance(value, str):
+                budget.name = f"{source}: the value of extraArgs.{component}.{field}"
+                loading.load(value, budget)
 
 
 def _has_component_settings(spec: ClusterSpec) -> bool:

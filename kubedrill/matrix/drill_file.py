@@ -17,6 +17,7 @@ from kubedrill.config import config_file
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import settings as cluster_settings
+from kubedrill.system.documents.limits import MAX_PROBLEMS
 from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
 from kubedrill.terminal.terminal_text import printable
@@ -30,7 +31,6 @@ ONLY = "only"
 # Keys with this prefix are ignored. They hold YAML anchors, as in Docker Compose.
 EXTENSION_PREFIX = "x-"
 SEE_THE_REFERENCE = "docs/nightly-reference.md explains the file"
-_MAX_PROBLEMS = 20
 _ENTRY_NAME = re.compile(r"\w[\w.-]{0,49}")
 # ${NAME}, or $${NAME} for that very text.
 _VARIABLE = re.compile(r"\$(?P<escape>\$?)\{(?P<name>[A-Za-z_][A-Za-z0-9_]*)\}")
@@ -121,12 +121,12 @@ class DrillFile:
             return
         evidence = []
         todo: list[str] = []
-        for problem in distinct[:_MAX_PROBLEMS]:
+        for problem in distinct[:MAX_PROBLEMS]:
             evidence.append(f"line {problem.line}: {problem.text}")
             evidence += [f"    {line}" for line in problem.evidence]
             todo += problem.todo
-        if len(distinct) > _MAX_PROBLEMS:
-            evidence.append(f"and {len(distinct) - _MAX_PROBLEMS} more")
+        if len(distinct) > MAX_PROBLEMS:
+            evidence.append(f"and {len(distinct) - MAX_PROBLEMS} more")
         raise InvalidSpec(
             f"{self.name} is not valid; no drill has run",
             evidence=[printable(line) for line in evidence],

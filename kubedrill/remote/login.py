@@ -1,7 +1,6 @@
 """Resolve a context of the user's kubeconfig into access to an existing cluster.
 
-Files are merged by kubectl's rules (client-go, tools/clientcmd). They are handled as YAML nodes,
-not as Python values, so that a name like `123` or `no` keeps its exact text.
+Files are merged by kubectl's rules (client-go, tools/clientcmd).
 """
 
 from __future__ import annotations
@@ -14,27 +13,20 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import yaml
-from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
-from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_values
+from kubedrill.kube.access.kubeconfig_values import Entry, read_text
+from kubedrill.kube.network import to_yaml
 from kubedrill.system import shell
 from kubedrill.system.paths import expand_home
 from kubedrill.system.shell import Result
 
 # Keys whose value is a path. A relative path begins in the directory of its kubeconfig.
 _PATH_KEYS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-# All scalars under other keys are strings, even if they look like numbers, dates or booleans.
-_NON_STRING_KEYS = (
-    "insecure-skip-tls-verify",
-    "disable-compression",
-    "provideClusterInfo",
-    "extensions",
-)
-_NULL = "tag:yaml.org,2002:null"
 
 
 @dataclass(frozen=True)
@@ -77,7 +69,7 @@ class Login:
         if context_entry is None:
             raise _build_no_context_error(name, documents, files)
         entries = _collect_entries(documents, context_entry)
-        server = _read_text(entries.get("clusters"), "server")
+        server = read_text(entries.get("clusters"), "server")
         if not server:
             raise BrokenKubeconfig(
                 f"the context '{name}' names no cluster with a server",
@@ -86,8 +78,8 @@ class Login:
             )
         # If the environment sets a proxy for this server, make it explicit in the new kubeconfig.
         proxy = proxies.find_proxy_for_url(server)
-        if proxy and kubeconfig_yaml.get(entries["clusters"], "proxy-url") is None:
-            kubeconfig_yaml.put(entries["clusters"], "proxy-url", kubeconfig_yaml.text(proxy))
+        if proxy:
+            entries["clusters"].setdefault("proxy-url", proxy)
         return cls(name, server, _render_kubeconfig(name, entries), files)
 
     def begin(self) -> None:
@@ -141,12 +133,12 @@ class Login:
 
 
 def _collect_entries(
-    documents: Sequence[tuple[Path, MappingNode]], context_entry: MappingNode
-) -> dict[str, MappingNode]:
+    documents: Sequence[tuple[Path, Entry]], context_entry: Entry
+) -> dict[str, Entry]:
     """Return a context with the cluster and the user that it names, keyed by their lists."""
     entries = {"contexts": context_entry}
     for key, kind in (("clusters", "cluster"), ("users", "user")):
-        directory, entry = _find_entry(documents, key, _read_text(context_entry, kind))
+        directory, entry = _find_entry(documents, key, read_text(context_entry, kind))
         if entry is not None:
             _make_absolute(entry, directory)
             entries[key] = entry
@@ -154,72 +146,50 @@ def _collect_entries(
 
 
 def _find_entry(
-    documents: Sequence[tuple[Path, MappingNode]], key: str, name: str
-) -> tuple[Path, MappingNode | None]:
+    documents: Sequence[tuple[Path, Entry]], key: str, name: str
+) -> tuple[Path, Entry | None]:
     """Return the directory of the first kubeconfig that has the named entry, and the entry.
 
     Args:
         key: the list to search: 'contexts', 'clusters' or 'users'.
     """
     for directory, root in documents:
-        entry = kubeconfig.find_entry(root, key, name)
+        entry = kubeconfig_values.find_entry(root, key, name)
         if entry is not None:
             return directory, entry
     return Path(), None
 
 
-def _read_text(mapping: Node | None, key: str) -> str:
-    """Return the text under a key of a YAML mapping; '' if there is none."""
-    return kubeconfig_yaml.scalar(kubeconfig_yaml.get(mapping, key)) or ""
-
-
-def _make_absolute(entry: MappingNode, directory: Path) -> None:
+def _make_absolute(entry: Entry, directory: Path) -> None:
     """Make the paths in a cluster's or a user's entry absolute, in place."""
     for key in _PATH_KEYS:
-        path = _read_text(entry, key)
+        path = read_text(entry, key)
         if path:
-            kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(directory / path)))
-    plugin = kubeconfig_yaml.get(entry, "exec")
-    command = _read_text(plugin, "command")
+            entry[key] = str(directory / path)
+    command = read_text(entry.get("exec"), "command")
     # A command without a slash is looked up in $PATH, and stays unchanged.
-    if isinstance(plugin, MappingNode) and os.sep in command:
-        kubeconfig_yaml.put(plugin, "command", kubeconfig_yaml.text(str(directory / command)))
+    if os.sep in command:
+        entry["exec"]["command"] = str(directory / command)
 
 
-def _render_kubeconfig(name: str, entries: dict[str, MappingNode]) -> str:
+def _render_kubeconfig(name: str, entries: dict[str, Entry]) -> str:
     """Return a kubeconfig of one context, its cluster and its user."""
-    root = kubeconfig_yaml.parse("")
+    root = kubeconfig_values.create_empty()
     for key, content in entries.items():
         # The singular of the list's name: 'cluster' for 'clusters'.
-        kind = kubeconfig_yaml.LISTS[key]
-        entry_name = name if key == "contexts" else _read_text(entries["contexts"], kind)
-        fields = {"name": kubeconfig_yaml.text(entry_name), kind: _force_strings(content)}
-        entry = kubeconfig_yaml.mapping(**fields)
-        kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([entry]))
-    kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(name))
-    return kubeconfig_yaml.write(root)
-
-
-def _force_strings(node: Node) -> Node:
-    """Return a YAML node with strings wherever client-go reads strings, whatever they look like."""
-    if isinstance(node, ScalarNode):
-        return node if node.tag == _NULL else kubeconfig_yaml.text(node.value)
-    if isinstance(node, SequenceNode):
-        return kubeconfig_yaml.sequence([_force_strings(child) for child in node.value])
-    pairs = []
-    for key, value in node.value:
-        keeps_type = kubeconfig_yaml.scalar(key) in _NON_STRING_KEYS
-        pairs.append((key, value if keeps_type else _force_strings(value)))
-    return MappingNode(node.tag, pairs)
+        kind = kubeconfig_values.LISTS[key]
+        entry_name = name if key == "contexts" else read_text(entries["contexts"], kind)
+        root[key] = [{"name": entry_name, kind: content}]
+    root[kubeconfig_values.CURRENT_CONTEXT] = name
+    return to_yaml([root])
 
 
 def _build_no_context_error(
-    name: str, documents: Sequence[tuple[Path, MappingNode]], files: Sequence[Path]
+    name: str, documents: Sequence[tuple[Path, Entry]], files: Sequence[Path]
 ) -> NotFound:
     context_names = []
     for _, root in documents:
-        for item in kubeconfig_yaml.items(root, "contexts"):
-            context_names.append(kubeconfig_yaml.name_of(item) or "")
+        context_names += kubeconfig_values.list_names(root, "contexts")
     context_names = list(dict.fromkeys(context_names))
     if name:
         message = f"there is no context '{name}'{did_you_mean(name, context_names)}"

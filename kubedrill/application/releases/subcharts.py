@@ -17,13 +17,13 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
 
-import yaml
-
 from kubedrill.application.omissions import Omission
 from kubedrill.application.releases.revisions import Revision
 from kubedrill.application.sources import rendering
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
+from kubedrill.system.documents import parsing, reading
+from kubedrill.system.documents.limits import Budget, Malformed
 
 UNTRACKED_REASON = "not in git, so it stands for both versions"
 _FILE_SCHEME = "file://"
@@ -182,9 +182,11 @@ def _read_dependencies(chart: Path, *files: str) -> list[tuple[str, str, str]]:
     entries = []
     for file in files:
         try:
-            content = yaml.load((chart / file).read_bytes(), yaml.BaseLoader)
-        except (OSError, yaml.YAMLError):  # if that matters, Helm will say so
+            text = reading.read_text(chart / file)
+            documents = parsing.parse(text, Budget(str(chart / file)), resolve=str)
+        except (OSError, Malformed):  # if that matters, Helm will say so
             continue
+        content = documents[0].value if documents else None
         if not isinstance(content, dict):
             continue
         for entry in content.get("dependencies") or ():

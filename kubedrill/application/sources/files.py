@@ -4,23 +4,21 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from pathlib import Path
 
 from kubedrill.application.omissions import Omission
-from kubedrill.application.sources import parsing, rendering
+from kubedrill.application.sources import rendering
 from kubedrill.application.sources.rendering import HelmChart
-from kubedrill.config import config_file
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import parsing, reading
+from kubedrill.system.documents.limits import MANIFESTS, Budget, OverLimit, Unreadable
 from kubedrill.system.paths import expand_home
 
-MAX_MIB = 16
 MAX_FILES = 5000
-# The name of standard input in messages.
-STDIN = "standard input"
+STDIN = reading.STDIN
 # A rendered chart has no file, so its `ManifestFile.name` is this prefix and the chart's path.
 CHART_PREFIX = "helm template "
 # The name of the settings file of `rehearse`. It may lie among the manifests, and is skipped.
@@ -57,12 +55,19 @@ class ManifestFile:
     chart_versions: tuple[str, ...] = ()
 
     @cached_property
+    def budget(self) -> Budget:
+        """Charged by `documents`."""
+        return Budget(self.name, MANIFESTS)
+
+    @cached_property
     def documents(self) -> list[parsing.ParsedValue]:
         """The documents that are not empty. Raises InvalidSpec if the text cannot be parsed."""
         try:
-            documents = parsing.parse(self.text)
-        except parsing.Unreadable as error:
-            raise _build_file_error(self, error.line, str(error)) from None
+            documents = parsing.parse(self.text, self.budget)
+        except OverLimit:
+            raise
+        except Unreadable as error:
+            raise _build_file_error(self, error.line, error.why) from None
         return [document for document in documents if not _is_oci_header(document.value)]
 
 
@@ -98,6 +103,7 @@ def read(
 def split_chart(chart: HelmChart, text: str) -> list[ManifestFile]:
     """Return a manifest for each object that Helm has printed."""
     name = f"{CHART_PREFIX}{chart.path}"
+    Budget(name, MANIFESTS).require_size(len(text))
     pieces = re.split(r"^---\n(?=# Source: )", text, flags=re.MULTILINE)
     return [
         _get_cached_manifest(name, f"{piece.strip()}\n", tuple(chart.versions)) for piece in pieces
@@ -118,8 +124,8 @@ class _Reader:
         # The real paths of the files and directories that were read.
         self.visited: set[str] = set()
         self.manifests: list[ManifestFile] = []
-        self._bytes_left = MAX_MIB * 1024 * 1024
-        self._values_left = parsing.MAX_VALUES
+        self._bytes_left = MANIFESTS.max_bytes
+        self._budget = Budget("", MANIFESTS)
 
     def add_path(self, path: str) -> None:
         """Add the manifests of a file or a directory. Raise if it has none."""
@@ -131,8 +137,7 @@ class _Reader:
             self.add_data(f"kubectl kustomize {kustomization.parent}", data, str(kustomization))
         else:
             for file in self._find_files(path):
-                # Read one byte more than is allowed, to detect a file that exceeds the limit.
-                self.add_data(_describe_path(file), _read_bytes(file, self._bytes_left + 1))
+                self.add_data(_describe_path(file), _read_bytes(file))
         if len(self.manifests) == count_before:
             suffixes = ", ".join(_SUFFIXES)
             raise InvalidSpec(
@@ -143,7 +148,7 @@ class _Reader:
     def add_data(self, name: str, data: bytes, source: str = "") -> None:
         """Add the content of one file, unless it has no document."""
         self._enforce_size_limits(name, len(data))
-        self._append(ManifestFile(name, config_file.decode_text(data, name), source))
+        self._append(ManifestFile(name, reading.decode(data), source))
 
     def add(self, manifest: ManifestFile) -> None:
         """Add a part of a rendered chart, unless it has no document."""
@@ -153,18 +158,16 @@ class _Reader:
     def _enforce_size_limits(self, name: str, size: int) -> None:
         self._bytes_left -= size
         if self._bytes_left < 0 or len(self.manifests) == MAX_FILES:
-            limits = f"{MAX_MIB} MiB and {MAX_FILES} files"
             raise InvalidSpec(
-                f"manifests may have {limits} in all; {name} is beyond that",
+                f"{MANIFESTS.describe_size()} and {MAX_FILES} files in all; {name} is beyond that",
                 todo=["name fewer files, and apply the others with kubectl"],
             )
 
     def _append(self, manifest: ManifestFile) -> None:
         for document in manifest.documents:
             _require_object(manifest, document)
-            self._values_left -= document.size
-            if self._values_left < 0:
-                raise _build_file_error(manifest, document.line, parsing.TOO_MANY_VALUES_MESSAGE)
+        self._budget.name = manifest.name
+        self._budget.spend(manifest.budget.values, manifest.budget.expanded_bytes)
         if manifest.documents:
             self.manifests.append(manifest)
 
@@ -217,9 +220,9 @@ def _hides_manifests(skipped: Path, visited: set[str]) -> bool:
         try:
             if entry.is_dir():
                 pending += filter(_may_hold_manifests, entry.iterdir())
-            elif not entry.is_file() or _API_VERSION_KEY.search(_read_bytes(str(entry), 1 << 20)):
+            elif not entry.is_file() or _API_VERSION_KEY.search(reading.read_start(entry, 1 << 20)):
                 return True
-        except (OSError, InvalidSpec):
+        except OSError:
             return True
     return bool(pending)
 
@@ -227,15 +230,14 @@ def _hides_manifests(skipped: Path, visited: set[str]) -> bool:
 def _holds_fixes(directory: Path) -> bool:
     """Return whether a directory is a kustomize component that `checkup` has written."""
     file = directory / "kustomization.yaml"
-    return file.is_file() and _read_bytes(str(file), len(FIXES_HEADER)) == FIXES_HEADER.encode()
+    return file.is_file() and reading.decode(_read_bytes(str(file))).startswith(FIXES_HEADER)
 
 
-def _read_bytes(path: str, limit: int) -> bytes:
+def _read_bytes(path: str) -> bytes:
     try:
         if path == _STDIN_PATH:
-            return sys.stdin.buffer.read(limit)
-        with expand_home(path).open("rb") as file:
-            return file.read(limit)
+            return reading.read_standard_input(MANIFESTS)
+        return reading.read_bytes(expand_home(path), MANIFESTS)
     except OSError as error:
         todo = ["download it first"] if "://" in path else []
         what = f"cannot read the manifest '{path}'"

@@ -25,6 +25,7 @@ from kubedrill.results import history, nights, outcomes
 from kubedrill.results.nights import PARTS, CellResult, NightCell, NightPart, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, paths
+from kubedrill.system.documents import reading
 from kubedrill.system.masking.masks import HOSTS, SECRETS
 from kubedrill.terminal.console import Console
 
@@ -70,7 +71,7 @@ def plan_night_of_file(planned: MatrixPlan, file: Path) -> NightPlan:
     cells = list(plan_night(planned.jobs).cells)
     for skip in planned.skipped:
         cells.append(NightCell(skip.entry, _convert_cell(skip.cell), "", skip.drill, skip.why))
-    digest = sha256(file.read_bytes()).hexdigest()
+    digest = sha256(reading.read_bytes(file)).hexdigest()
     return NightPlan(file.name, tuple(cells), digest, project.identify(file))
 
 

@@ -17,7 +17,7 @@ from typing import Any
 
 from kubedrill.application import objects
 from kubedrill.application.releases import charts
-from kubedrill.application.sources import files, parsing, rendering
+from kubedrill.application.sources import files, rendering
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.clusters.network_plugin.addresses import (
@@ -26,7 +26,6 @@ from kubedrill.clusters.network_plugin.addresses import (
     list_loopback_settings,
     list_overrides,
 )
-from kubedrill.config import config_file
 from kubedrill.config.adapting import patches
 from kubedrill.config.network_plugin import HOW_TO_INSTALL, NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
@@ -34,6 +33,8 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.kube import plugins
 from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
+from kubedrill.system.documents import measuring, parsing, reading
+from kubedrill.system.documents.limits import Budget, Malformed, shorten_problems
 from kubedrill.twin.running import exit_check
 
 _USUAL_NAMESPACE = "kube-system"
@@ -44,7 +45,6 @@ _CORRECT_VALUES = "correct `values`, and run the command again"
 _DIRECTORY_PREFIX = "kubedrill-network-"
 # These kinds are not searched for addresses: schemas and keys name no server that a plugin calls.
 _UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
-_MAX_PROBLEMS = 10
 _USE_PLACEHOLDERS = (
     "for the API, write ${API_ENDPOINT} if yours is a load balancer, "
     "or ${CONTROL_PLANE_1} if it is one node",
@@ -237,7 +237,7 @@ def _render(
 
 def _read_text(name: str) -> str:
     try:
-        return config_file.decode_text(Path(name).read_bytes(), name)
+        return reading.read_text(Path(name))
     except OSError as error:
         raise InvalidSpec(
             f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT_VALUES]
@@ -246,9 +246,11 @@ def _read_text(name: str) -> str:
 
 def _parse_values(name: str, text: str) -> Mapping[str, Any]:
     try:
-        documents = parsing.parse(text)
-    except parsing.Unreadable as error:
-        evidence = [f"line {error.line}: {error}"]
+        documents = parsing.parse(text, Budget(name))
+        if reading.REPLACEMENT in text:
+            measuring.measure(text, Budget(name))  # unlike kubectl, Helm refuses it in a value
+    except Malformed as error:
+        evidence = [f"line {error.line}: {error.why}"]
         todo = [
             "if it is a template, save the result: "
             "helm get values RELEASE --namespace NAMESPACE --output yaml"
@@ -282,7 +284,7 @@ def _require_no_problems(translator: AddressTranslator) -> None:
         raise InvalidSpec(
             "the network plugin names an address that the cluster does not have; "
             "nothing was created",
-            evidence=list(dict.fromkeys(translator.problems))[:_MAX_PROBLEMS],
+            evidence=shorten_problems(dict.fromkeys(translator.problems)),
             todo=_USE_PLACEHOLDERS,
         )
 

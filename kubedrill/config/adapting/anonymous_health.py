@@ -13,6 +13,8 @@ import yaml
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget, Malformed
 
 _HEALTH_PATHS = ("/livez", "/readyz", "/healthz")
 _ANONYMOUS_FLAG = "anonymous-auth"
@@ -103,6 +105,6 @@ def _make_config_volume() -> ExtraVolume:
 
 def _parse(text: str) -> dict[str, Any]:
     try:
-        return dict(yaml.safe_load(text) or {})
-    except (yaml.YAMLError, TypeError, ValueError):  # the API server reports a broken file itself
+        return dict(loading.load(text, Budget("the AuthenticationConfiguration")) or {})
+    except (Malformed, TypeError, ValueError):  # the API server reports a broken file itself
         return {}

@@ -8,6 +8,9 @@ from typing import Any
 
 import yaml
 
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget, Malformed
+
 
 def replace_keys(text: str) -> tuple[str, set[str]]:
     """Return the YAML text with dummy keys, and the set of these dummy keys.
@@ -16,12 +19,12 @@ def replace_keys(text: str) -> tuple[str, set[str]]:
     key depends only on its position, so that loading the same file twice gives identical settings.
     """
     try:
-        document = yaml.safe_load(text)
+        document = loading.load(text, Budget("the EncryptionConfiguration"))
         keys = _list_keys(document)
         for number, key in enumerate(keys):
             digest = hashlib.sha256(f"kubedrill {number}".encode()).digest()
             key["secret"] = base64.b64encode(digest).decode()
-    except (yaml.YAMLError, LookupError, TypeError, AttributeError):  # another kind of file
+    except (Malformed, LookupError, TypeError, AttributeError):  # another kind of file
         return text, set()
     if not keys:
         return text, set()

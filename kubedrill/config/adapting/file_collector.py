@@ -9,18 +9,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-import yaml
-
 from kubedrill.config import file_kinds, node_paths, production
 from kubedrill.config.adapting import dependencies, encryption_keys, patches
 from kubedrill.config.adapting.dependencies import SettingName
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
-from kubedrill.config.config_file import ConfigFile, decode_text
+from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.node_paths import PATCHES
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.system.documents import loading, measuring, reading
+from kubedrill.system.documents.limits import Budget, Malformed
 from kubedrill.system.paths import expand_home
 
-_MAX_FILE_BYTES = 2**20
 _MOST_PATCHES = 100
 # Flags whose value is a file that the component reads.
 _FILE_FLAG_NAME = re.compile(r"(.*-)?(file|config)")
@@ -134,8 +133,8 @@ class FileCollector:
     def _add_kubelet_patch(self, name: str, text: str) -> None:
         """Merge a kubelet patch into the KubeletConfiguration, since workers get no patches."""
         try:
-            fields = dict(yaml.safe_load(text) or {})
-        except (yaml.YAMLError, TypeError, ValueError):
+            fields = dict(loading.load(text, Budget(name)) or {})
+        except (Malformed, TypeError, ValueError):
             fields = None
         if fields is None or "op" in fields:  # "op" is a key of JSON patches
             self.note_change(f"left out {name}: write its fields into the KubeletConfiguration")
@@ -144,7 +143,7 @@ class FileCollector:
         self.note_change(f"moved the fields of {name} to the KubeletConfiguration of all nodes")
         for field in sorted(fields.keys() - {"apiVersion", "kind"}):
             # The configured fields are stored as YAML text.
-            earlier = yaml.safe_load(str(configured.get(field, "")))
+            earlier = loading.load(str(configured.get(field, "")), Budget(field))
             value = json.dumps(patches.merge_fields(earlier, fields[field]), default=str)
             reason = production.why_left_out("kubeletConfig", field, value)
             if reason:
@@ -381,9 +380,9 @@ class FileCollector:
 
     def _read_local_file(self, path: Path) -> str:
         try:
-            if path.is_file() and path.stat().st_size <= _MAX_FILE_BYTES:
-                return decode_text(path.read_bytes(), str(path))
-            self._note_problem(f"{path} is no file of at most 1 MiB")
+            if path.is_file():
+                return _read_checked(path)
+            self._note_problem(f"{path} is no file")
         except OSError as error:
             self._note_problem(f"{path}: {error.strerror}")
         return ""
@@ -399,3 +398,13 @@ class FileCollector:
                 "it names a server, an image or a secret of another cluster"
             )
         return pruned
+
+
+def _read_checked(path: Path) -> str:
+    """Return the text of a file that need not be YAML: it may hold a certificate, or tokens."""
+    text = reading.read_text(path)
+    try:
+        measuring.measure(text, Budget(str(path)))
+    except Malformed:
+        reading.require_unicode(text, str(path))
+    return text

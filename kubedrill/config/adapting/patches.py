@@ -10,6 +10,8 @@ from typing import Any
 import yaml
 
 from kubedrill.system import redaction
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget, Malformed
 
 _WHY_NO_VARIABLES = "variables may hold proxies and credentials"
 _WHY_NO_CONTAINERS = "nodes have no image for a further container"
@@ -38,10 +40,10 @@ class CleanPatch:
 
     def __post_init__(self) -> None:
         try:
-            documents = list(yaml.safe_load_all(self.text))
-        except yaml.YAMLError:  # leave it as it is; kubeadm reports the syntax error
+            documents = loading.load_all(self.text, Budget(f"the patch of {self.container}"))
+        except Malformed:  # leave it as it is; kubeadm reports the syntax error
             return
-        kept = [self._clean_document(document) for document in documents if document is not None]
+        kept = [self._clean_document(document) for document in documents]
         if self.removed or self.turns_anonymous_off:
             is_json = self.text.lstrip().startswith(("[", "{")) and len(kept) == 1
             self.text = json.dumps(kept[0], default=str) if is_json else yaml.safe_dump_all(kept)

@@ -32,7 +32,7 @@ _ALL_MINIKUBE_KEYS = _TYPICAL_MINIKUBE_KEYS | {
     "insecure-registry",
     "rootless",
 }
-_K3D_API_VERSION = re.compile(r"""^\W*apiVersion["']?\s*:\s*["']?k3d\.io/""", re.MULTILINE)
+_K3D_API_VERSION = re.compile(r"""^[^\w\n]*apiVersion["']?\s*:\s*["']?k3d\.io/""", re.MULTILINE)
 # ${NAME} or $NAME.
 _VARIABLE = re.compile(r"\$(?:\{(?P<in_braces>\w+)\}|(?P<bare>[A-Za-z_]\w*))")
 

@@ -7,14 +7,14 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import yaml
-
 from kubedrill.config import node_paths
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, MINIMUM_SIZES
 from kubedrill.config.value_types import as_arguments, as_cores, as_mebibytes, as_text
 from kubedrill.config.versions import ABOUT
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Malformed
 
 # The path of a key in a file: ("nodes", 0, "image").
 Keys = tuple[object, ...]
@@ -87,11 +87,11 @@ class Part:
         for index, text in enumerate(self._take_list(key)):
             path = (*self.path, key, index)
             try:
-                for document in yaml.safe_load_all(str(text)):
+                for document in loading.load_all(str(text), self._file.budget):
                     if document:
                         parts.append(Part(self._file, document, path))
-            except yaml.YAMLError as error:
-                raise self._make_error(path, "; ".join(str(error).splitlines())) from error
+            except Malformed as error:
+                raise self._make_error(path, f"in its line {error.line}: {error.why}") from error
         return parts
 
     def _take_list(self, key: str) -> list[Any]:

@@ -25,6 +25,7 @@ import yaml
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.host import proxy
 from kubedrill.host import tls as host_tls
+from kubedrill.system.documents import reading
 
 # A login is renewed this many seconds before it expires, but not before the following share of its
 # lifetime has passed.
@@ -278,7 +279,7 @@ def _log_in(config: dict[str, Any], now: Callable[[], float]) -> _Lifetime:
     """
     user = _current_entry(config, "user")
     if user.get("tokenFile"):
-        user["token"] = Path(user.pop("tokenFile")).read_text().strip()
+        user["token"] = reading.read_text(Path(user.pop("tokenFile"))).strip()
         return _Lifetime(renewable=True, renew_at=now() + _TOKEN_FILE_SECONDS)
     plugin = user.pop("exec", None)
     if plugin and not _has_static_login(user):
@@ -330,7 +331,7 @@ def _run_plugin(plugin: dict[str, Any], cluster: dict[str, Any]) -> Any:
     cluster_info = dict(cluster)
     ca_file = cluster_info.pop("certificate-authority", None)
     if ca_file and not cluster_info.get("certificate-authority-data"):
-        ca = Path(ca_file).read_bytes()
+        ca = reading.read_bytes(Path(ca_file))
         cluster_info["certificate-authority-data"] = base64.b64encode(ca).decode()
     try:
         provider = ExecProvider(ConfigNode("exec", plugin), "", ConfigNode("cluster", cluster_info))

@@ -8,15 +8,24 @@ from __future__ import annotations
 
 import base64
 import functools
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import yaml
-from yaml.nodes import MappingNode, Node
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
-from kubedrill.kube.access import kubeconfig_files, kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig_files, kubeconfig_values
+from kubedrill.kube.access.kubeconfig_values import (
+    CURRENT_CONTEXT,
+    LISTS,
+    Entry,
+    find_entry,
+    list_items,
+    list_names,
+    read_text,
+)
+from kubedrill.kube.network import to_yaml
 from kubedrill.terminal.hints import name_flag
 
 PREFIX = "kubedrill-"
@@ -57,18 +66,14 @@ def merge(
         BrokenKubeconfig: `existing` is no kubeconfig.
         KubedrillError: `admin` is no kubeconfig, or its current context is incomplete.
     """
-    root = kubeconfig_yaml.parse(existing)
+    root = kubeconfig_values.parse(existing)
     name = PREFIX + cluster
     makes_context_current = current is None
     current_before = _read_current_context(root) if current is None else current
     history = _extend_history(root, name, current_before)
-    namespace = _read_text(find_entry(root, "contexts", name), "namespace") or ""
+    namespace = read_text(find_entry(root, "contexts", name), "namespace")
     new_entries = _create_entries(admin, cluster, server, proxy, history, namespace)
-    for key, new_entry in new_entries.items():
-        _replace_entry(root, key, name, new_entry)
-    if makes_context_current:
-        _set_text(root, "current-context", name)
-    return kubeconfig_yaml.write(root)
+    return _edit(existing, root, name, new_entries, name if makes_context_current else None)
 
 
 def remove_entries(existing: str, cluster: str, current: str | None = None) -> str:
@@ -86,20 +91,28 @@ def remove_entries(existing: str, cluster: str, current: str | None = None) -> s
     Raises:
         BrokenKubeconfig: `existing` is no kubeconfig.
     """
-    root = kubeconfig_yaml.parse(existing)
+    root = kubeconfig_values.parse(existing)
     name = PREFIX + cluster
-    has_changed = False
+    next_context = None
     if _read_current_context(root) == name:
-        has_changed = True
         next_context = _find_previous_context([root], name) if current is None else current
-        _set_text(root, "current-context", next_context)
-    for key in kubeconfig_yaml.LISTS:
-        items = kubeconfig_yaml.items(root, key)
-        other_items = [item for item in items if kubeconfig_yaml.name_of(item) != name]
-        if len(other_items) != len(items):
-            has_changed = True
-            kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence(other_items))
-    return kubeconfig_yaml.write(root) if has_changed else existing
+    elif cluster not in _list_our_clusters(root):
+        return existing
+    return _edit(existing, root, name, dict.fromkeys(LISTS), next_context)
+
+
+def _edit(
+    text: str, root: Entry, name: str, entries: Mapping[str, Entry | None], current: str | None
+) -> str:
+    """Return a changed kubeconfig. `root` is the parsed `text`; for the rest, see the editor."""
+    if root:
+        from kubedrill.kube.access import kubeconfig_editor
+
+        return kubeconfig_editor.edit(text, name, entries, current)
+    comments = [f"{line}\n" for line in text.splitlines() if line.lstrip().startswith("#")]
+    lists = {key: [entry] for key, entry in entries.items()}
+    content = {**kubeconfig_values.create_empty(), **lists, CURRENT_CONTEXT: current or ""}
+    return "".join(comments) + to_yaml([content])
 
 
 @functools.lru_cache(maxsize=16)  # every new client of the API calls this function
@@ -111,10 +124,10 @@ def create_standalone(cluster: str, admin: str, server: str, proxy: str = "") ->
 def read_ca_certificate(cluster: str, text: str) -> str:
     """Return the CA certificate (PEM) of the only cluster in a kubeconfig."""
     try:
-        clusters = kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")
-        content = kubeconfig_yaml.get(clusters[0], "cluster") if clusters else None
-        data = _read_text(content, "certificate-authority-data")
-        certificate = base64.b64decode(data or "", validate=True).decode()
+        clusters = list_items(kubeconfig_values.parse(text), "clusters")
+        content = clusters[0].get("cluster") if clusters else None
+        data = read_text(content, "certificate-authority-data")
+        certificate = base64.b64decode(data, validate=True).decode()
     except (BrokenKubeconfig, ValueError) as error:
         raise _bad_admin_conf_error(cluster, str(error)) from None
     if not certificate:
@@ -149,7 +162,7 @@ def require_writable(path: Path) -> None:
     """Raise the errors of `merge_into` if a kubeconfig cannot be changed. Nothing is written."""
 
     def check(text: str) -> None:
-        kubeconfig_yaml.parse(text)  # raises if the text is no kubeconfig
+        kubeconfig_values.parse(text)  # raises if the text is no kubeconfig
 
     kubeconfig_files.rewrite(path, check)
 
@@ -161,9 +174,8 @@ def set_current_context(path: Path, cluster: str) -> None:
     """
 
     def change(text: str) -> str:
-        root = kubeconfig_yaml.parse(text)
-        _set_text(root, "current-context", PREFIX + cluster)
-        return kubeconfig_yaml.write(root)
+        name = PREFIX + cluster
+        return _edit(text, kubeconfig_values.parse(text), name, {}, name)
 
     kubeconfig_files.rewrite(path, change)
 
@@ -184,7 +196,7 @@ def read_server_url(path: Path, cluster: str) -> str:
         BrokenKubeconfig: the file is no kubeconfig.
     """
     root = kubeconfig_files.load(path)
-    return _read_text(find_entry(root, "clusters", PREFIX + cluster), "server") or ""
+    return read_text(find_entry(root, "clusters", PREFIX + cluster), "server")
 
 
 def current_context(paths: Sequence[Path]) -> str:
@@ -209,58 +221,23 @@ def find_previous_context(paths: Sequence[Path], cluster: str) -> str:
     return _find_previous_context([kubeconfig_files.load(path) for path in paths], PREFIX + cluster)
 
 
-def find_entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
-    """Return the content of an entry, such as a cluster's server and CA; None if it is missing.
-
-    Args:
-        key: the list to search: 'clusters', 'contexts' or 'users'.
-    """
-    for item in kubeconfig_yaml.items(root, key):
-        content = kubeconfig_yaml.get(item, kubeconfig_yaml.LISTS[key])
-        if kubeconfig_yaml.name_of(item) == name and isinstance(content, MappingNode):
-            return content
-    return None
-
-
-def _read_text(node: Node | None, key: str) -> str | None:
-    return kubeconfig_yaml.scalar(kubeconfig_yaml.get(node, key))
-
-
-def _set_text(node: MappingNode, key: str, value: str) -> None:
-    kubeconfig_yaml.put(node, key, kubeconfig_yaml.text(value))
-
-
-def _replace_entry(root: MappingNode, key: str, name: str, new_entry: Node) -> None:
-    """Replace the entries called `name` in the list `key` by one new entry, or append it."""
-    names = _list_names(root, key)
-    position = names.index(name) if name in names else len(names)
-    old_items = kubeconfig_yaml.items(root, key)
-    items = [item for item in old_items if kubeconfig_yaml.name_of(item) != name]
-    items.insert(position, new_entry)
-    kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence(items))
-
-
-def _list_our_clusters(root: MappingNode) -> list[str]:
+def _list_our_clusters(root: Entry) -> list[str]:
     names = []
-    for key in kubeconfig_yaml.LISTS:
-        names += _list_names(root, key)
+    for key in LISTS:
+        names += list_names(root, key)
     clusters = [name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX)]
     return list(dict.fromkeys(clusters))
 
 
-def _list_names(root: MappingNode, key: str) -> list[str]:
-    return [kubeconfig_yaml.name_of(item) or "" for item in kubeconfig_yaml.items(root, key)]
+def _read_current_context(root: Entry) -> str:
+    return read_text(root, CURRENT_CONTEXT)
 
 
-def _read_current_context(root: MappingNode) -> str:
-    return _read_text(root, "current-context") or ""
-
-
-def _find_previous_context(roots: Sequence[MappingNode], name: str) -> str:
+def _find_previous_context(roots: Sequence[Entry], name: str) -> str:
     """Return the newest context in a context's history that still exists; '' if none does."""
     existing_contexts: set[str] = set()
     for root in roots:
-        existing_contexts.update(_list_names(root, "contexts"))
+        existing_contexts.update(list_names(root, "contexts"))
     for root in roots:
         for context in _read_history(root, name):
             if context != name and context in existing_contexts:
@@ -268,13 +245,13 @@ def _find_previous_context(roots: Sequence[MappingNode], name: str) -> str:
     return ""
 
 
-def _extend_history(root: MappingNode, name: str, current: str) -> list[str]:
+def _extend_history(root: Entry, name: str, current: str) -> list[str]:
     """Return the history to store in the context `name`, the newest context first.
 
     The history of the `current` context is included, because `current` may belong to a cluster that
     is deleted before this one.
     """
-    existing_contexts = _list_names(root, "contexts")
+    existing_contexts = list_names(root, "contexts")
     candidates = [current, *_read_history(root, current), *_read_history(root, name)]
     history = []
     for context in dict.fromkeys(candidates):
@@ -284,65 +261,56 @@ def _extend_history(root: MappingNode, name: str, current: str) -> list[str]:
     return history
 
 
-def _read_history(root: MappingNode, name: str) -> list[str]:
+def _read_history(root: Entry, name: str) -> list[str]:
     """Return the contexts that were current before a context, the newest first."""
-    for item in kubeconfig_yaml.items(find_entry(root, "contexts", name), "extensions"):
-        if kubeconfig_yaml.name_of(item) == _EXTENSION:
-            extension = kubeconfig_yaml.get(item, "extension")
-            previous = kubeconfig_yaml.items(extension, "previous")
-            return [kubeconfig_yaml.scalar(context) or "" for context in previous]
+    for item in list_items(find_entry(root, "contexts", name), "extensions"):
+        if read_text(item, "name") == _EXTENSION:
+            return [str(context) for context in list_items(item.get("extension"), "previous")]
     return []
 
 
 def _create_entries(
     admin: str, cluster_name: str, server: str, proxy: str, history: Sequence[str], namespace: str
-) -> dict[str, Node]:
+) -> dict[str, Entry]:
     """Turn an admin.conf into one new entry each for 'clusters', 'contexts' and 'users'."""
     name = PREFIX + cluster_name
     cluster, user = _read_cluster_and_user(admin, cluster_name)
-    _set_text(cluster, "server", server)
+    cluster["server"] = server
     # Verify the server as "kubernetes": kubeadm puts this name into every API server certificate,
     # whereas 127.0.0.1 is only there if it was configured.
-    _set_text(cluster, "tls-server-name", "kubernetes")
+    cluster["tls-server-name"] = "kubernetes"
     if proxy:
-        _set_text(cluster, "proxy-url", proxy)
+        cluster["proxy-url"] = proxy
     context = _create_context(name, history, namespace)
     return {
-        "clusters": kubeconfig_yaml.mapping(cluster=cluster, name=kubeconfig_yaml.text(name)),
-        "contexts": kubeconfig_yaml.mapping(context=context, name=kubeconfig_yaml.text(name)),
-        "users": kubeconfig_yaml.mapping(name=kubeconfig_yaml.text(name), user=user),
+        "clusters": {"cluster": cluster, "name": name},
+        "contexts": {"context": context, "name": name},
+        "users": {"name": name, "user": user},
     }
 
 
-def _read_cluster_and_user(admin: str, cluster_name: str) -> tuple[MappingNode, MappingNode]:
+def _read_cluster_and_user(admin: str, cluster_name: str) -> tuple[Entry, Entry]:
     """Return the cluster and the user of an admin.conf's current context."""
     try:
-        root = kubeconfig_yaml.parse(admin)
+        root = kubeconfig_values.parse(admin)
     except BrokenKubeconfig as error:
         raise _bad_admin_conf_error(cluster_name, error.evidence[0]) from None
-    current = _read_text(root, "current-context")
+    current = read_text(root, CURRENT_CONTEXT)
     context = find_entry(root, "contexts", current)
-    cluster = find_entry(root, "clusters", _read_text(context, "cluster"))
-    user = find_entry(root, "users", _read_text(context, "user"))
+    cluster = find_entry(root, "clusters", read_text(context, "cluster"))
+    user = find_entry(root, "users", read_text(context, "user"))
     if cluster is None or user is None:
         why = f"the cluster or the user of its current context '{current}' is missing"
         raise _bad_admin_conf_error(cluster_name, why)
     return cluster, user
 
 
-def _create_context(name: str, history: Sequence[str], namespace: str) -> MappingNode:
-    context = kubeconfig_yaml.mapping(
-        cluster=kubeconfig_yaml.text(name), user=kubeconfig_yaml.text(name)
-    )
+def _create_context(name: str, history: Sequence[str], namespace: str) -> Entry:
+    context: Entry = {"cluster": name, "user": name}
     if namespace:
-        _set_text(context, "namespace", namespace)
+        context["namespace"] = namespace
     if history:
-        previous = kubeconfig_yaml.sequence([kubeconfig_yaml.text(earlier) for earlier in history])
-        extension = kubeconfig_yaml.mapping(
-            extension=kubeconfig_yaml.mapping(previous=previous),
-            name=kubeconfig_yaml.text(_EXTENSION),
-        )
-        kubeconfig_yaml.put(context, "extensions", kubeconfig_yaml.sequence([extension]))
+        context["extensions"] = [{"extension": {"previous": list(history)}, "name": _EXTENSION}]
     return context
 
 

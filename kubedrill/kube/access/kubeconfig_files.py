@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import errno
 import io
@@ -14,12 +13,12 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from yaml.nodes import MappingNode
-
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
-from kubedrill.kube.access import kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig_values
 from kubedrill.kube.access.kubeconfig_lock import hold_lock, temporary_prefix
 from kubedrill.system import dry_run, paths, writable
+from kubedrill.system.documents import reading
+from kubedrill.system.documents.limits import KUBECONFIG, OverLimit
 
 # A temporary file older than this many seconds was left by a killed process: writing one takes
 # milliseconds.
@@ -69,8 +68,8 @@ def build_export_command() -> str:
     return f"export KUBECONFIG={shlex.quote(os.pathsep.join(files))}"
 
 
-def load(path: Path) -> MappingNode:
-    """Parse a kubeconfig into YAML nodes. A missing file, a device or a pipe counts as empty.
+def load(path: Path) -> kubeconfig_values.Entry:
+    """Parse a kubeconfig. A missing file, a device or a pipe counts as empty.
 
     Reading takes no lock: kubedrill replaces the file atomically, and a lock would make a
     concurrent kubectl fail.
@@ -79,7 +78,7 @@ def load(path: Path) -> MappingNode:
         BrokenKubeconfig: the file cannot be read, or is no kubeconfig.
     """
     with _naming_file_in_errors(path):
-        return kubeconfig_yaml.parse(_read(path))
+        return kubeconfig_values.parse(_read(path))
 
 
 def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
@@ -246,17 +245,17 @@ def _read(path: Path) -> str:
         is_device_or_pipe = not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)
         if is_device_or_pipe:
             return ""  # reading a pipe would consume its data, or block until somebody writes
-        data = path.read_bytes()
-        # PowerShell writes UTF-16, and kubectl reads it.
-        is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return data.decode("utf-16" if is_utf16 else "utf-8-sig")
+        # Strict, as kubectl is: a replaced byte would be written back.
+        return reading.decode(reading.read_bytes(path, KUBECONFIG), errors="strict")
+    except OverLimit as error:
+        raise kubeconfig_values.build_broken_error(error.why) from None
     except FileNotFoundError:
         return ""
     except UnicodeDecodeError as error:
         raise BrokenKubeconfig(
             "the kubeconfig is not a text file; it was not changed",
             evidence=[str(error)],
-            todo=[_OTHER_FILE_HINT],
+            todo=["save it as UTF-8 in your editor", f"or {_OTHER_FILE_HINT}"],
         ) from error
     except OSError as error:
         hints = _suggest_permissions(path) if isinstance(error, PermissionError) else []

@@ -8,6 +8,8 @@ from pathlib import Path
 import yaml
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.documents import loading, reading
+from kubedrill.system.documents.limits import Budget, Malformed
 
 # Each entry of a playbook has one of these keys, or is meant to.
 _KEYS_OF_PLAYS = {"hosts", "import_playbook", "tasks", "roles"}
@@ -29,9 +31,9 @@ def require_no_role(path: Path) -> None:
 def _has_only_tasks(file: Path) -> bool:
     try:
         # Composing builds no objects, so Ansible's own tags, such as !vault, do no harm.
-        with file.open("rb") as stream:
-            document = yaml.compose(stream, Loader=yaml.SafeLoader)
-    except yaml.YAMLError:
+        documents = loading.compose(reading.read_text(file), Budget(str(file)))
+        document = loading.select_only(documents, str(file))
+    except Malformed:
         return False  # Ansible will say what is wrong
     if not isinstance(document, yaml.SequenceNode):
         return False

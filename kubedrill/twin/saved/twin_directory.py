@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -10,12 +9,14 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import Field, ValidationError
 
-from kubedrill.config import config_file, stored_settings
+from kubedrill.config import stored_settings
 from kubedrill.config.edits import Edits, UnreadParts
 from kubedrill.config.node_settings import Frozen, Taint, repels_pods
 from kubedrill.config.reach import Reach
 from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.system.documents import loading, reading
+from kubedrill.system.documents.limits import Budget, Malformed, shorten_problems
 
 TWIN_FILE = "twin.yaml"
 KUBEADM_FILE = "kubeadm.yaml"
@@ -29,7 +30,6 @@ DIGESTS_FILE = "addresses.sha256"
 # A "kind" of worker stands for all workers with the same settings.
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
-_MOST_BYTES = 2**20
 _HOW_TO_CORRECT = "nothing was created; correct the file and run the command again"
 _HEADER = """\
 # The nodes of a running cluster. To create its twin: kubedrill up --config THIS_DIRECTORY
@@ -104,10 +104,11 @@ def read(directory: Path) -> Twin:
             ],
         )
     text = _read_text(directory / TWIN_FILE)
+    budget = Budget(str(directory / TWIN_FILE))
     try:
-        return Twin.model_validate(_migrate(yaml.safe_load(text)))
-    except (yaml.YAMLError, RecursionError) as error:
-        evidence = [line.strip() for line in str(error).splitlines()]
+        return Twin.model_validate(_migrate(loading.load(text, budget)))
+    except Malformed as error:
+        evidence = [f"line {error.line}: {error.why}"]
         raise InvalidSpec(
             f"{directory / TWIN_FILE} is not YAML", evidence=evidence, todo=[_HOW_TO_CORRECT]
         ) from error
@@ -116,7 +117,7 @@ def read(directory: Path) -> Twin:
         problems = [problem for problem in error.errors() if problem["type"] != "too_short"]
         raise InvalidSpec(
             f"invalid twin ({directory / TWIN_FILE})",
-            evidence=[_explain_pydantic_error(problem) for problem in problems or error.errors()],
+            evidence=shorten_problems(map(_explain_pydantic_error, problems or error.errors())),
             todo=[_HOW_TO_CORRECT],
         ) from None
 
@@ -130,7 +131,10 @@ def _migrate(content: object) -> object:
 
 def read_corefile(directory: Path) -> str:
     """Return the Corefile in a directory; '' if there is none."""
-    return _read_text(directory / COREFILE) if (directory / COREFILE).exists() else ""
+    file = directory / COREFILE
+    text = _read_text(file) if file.exists() else ""
+    reading.require_unicode(text, str(file), comment_signs="#")
+    return text
 
 
 def is_temporary(directory: Path) -> bool:
@@ -143,8 +147,8 @@ def read_addresses(directory: Path) -> dict[str, str]:
     if not is_temporary(directory):
         return {}
     try:
-        return dict(json.loads(_read_text(directory / ADDRESSES_FILE)))
-    except (ValueError, TypeError) as error:
+        return dict(loading.load(_read_text(directory / ADDRESSES_FILE), Budget(ADDRESSES_FILE)))
+    except (Malformed, ValueError, TypeError) as error:
         raise InvalidSpec(
             f"{directory / ADDRESSES_FILE} does not belong into a twin", todo=["remove it"]
         ) from error
@@ -185,9 +189,9 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
 
 def _read_text(file: Path) -> str:
     try:
-        if not file.is_file() or file.stat().st_size > _MOST_BYTES:
-            raise InvalidSpec(f"{file} is no file of at most 1 MiB", todo=[_HOW_TO_CORRECT])
-        return config_file.decode_text(file.read_bytes(), str(file))
+        if not file.is_file():
+            raise InvalidSpec(f"{file} is no file", todo=[_HOW_TO_CORRECT])
+        return reading.read_text(file)
     except OSError as error:
         raise InvalidSpec(
             f"cannot read {file}", evidence=[str(error)], todo=[_HOW_TO_CORRECT]

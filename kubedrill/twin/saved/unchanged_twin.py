@@ -13,6 +13,7 @@ from pathlib import Path
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, StepFailed
+from kubedrill.system.documents import reading
 from kubedrill.twin.saved import twin_directory
 
 # Begins the last line of twin.yaml, which is a comment.
@@ -67,7 +68,7 @@ def _is_sealed(directory: Path) -> bool:
     names -= {twin_directory.ADDRESSES_FILE, twin_directory.DIGESTS_FILE}
     if not names <= set(twin_directory.FILES):
         return False
-    texts = {name: (directory / name).read_text("utf-8", errors="replace") for name in names}
+    texts = {name: reading.read_text(directory / name).replace("\r\n", "\n") for name in names}
     unsealed_text, _, _ = texts[twin_directory.TWIN_FILE].rpartition(_SEAL)
     return seal({**texts, twin_directory.TWIN_FILE: unsealed_text}) == texts
 

@@ -12,12 +12,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-import yaml
-
 from kubedrill.config.edits import SourcePart, UnreadPart
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.system import parallel
+from kubedrill.system.documents import loading
+from kubedrill.system.documents.limits import Budget, Malformed
 from kubedrill.terminal.console import several
 from kubedrill.twin.components import live
 from kubedrill.twin.components.static_pods import Settings
@@ -158,8 +158,8 @@ def _read_yaml(api: Kube, survey: SourceSurvey, name: str, key: str) -> Mapping[
     if text is None:
         return None
     try:
-        return dict(yaml.safe_load(text) or {})
-    except (yaml.YAMLError, TypeError, ValueError):
+        return dict(loading.load(text, Budget(f"the ConfigMap {name}")) or {})
+    except (Malformed, TypeError, ValueError):
         # Hide the parser's message, because it would quote the text, which may hold a secret.
         raise KubedrillError(
             f"the ConfigMap {name} does not hold valid YAML, so kubeadm cannot read it either",

@@ -64,7 +64,7 @@ def test_directories_and_standard_input(monkeypatch: pytest.MonkeyPatch) -> None
         ("apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n", "kubectl kustomize"),
         ("# nothing\n", "there is no Kubernetes object in a.yaml"),
         pytest.param("[" * 100_000, "nest", id="deep"),
-        pytest.param(POD + "#" * (files.MAX_MIB << 20), "may have 16 MiB", id="large"),
+        pytest.param(POD + "#" * (16 << 20), "may have 16 MiB", id="large"),
     ],
 )
 def test_what_is_no_manifest(text: str, reason: str) -> None:

@@ -301,7 +301,10 @@ kubeadmConfigPatches:
                 "nodes:\n- extraPortMappings:\n  - {containerPort: 1,\n     hostPort: x}\n",
                 "line 6: nodes.control-plane-1",
             ),
-            ("kubeadmConfigPatches:\n- 'a: ['\n", "line 4: kubeadmConfigPatches.0: while parsing"),
+            (
+                "kubeadmConfigPatches:\n- 'a: ['\n",
+                "line 4: kubeadmConfigPatches.0: in its line 2: not YAML",
+            ),
             (
                 "kubeadmConfigPatches:\n- |\n  kind: ClusterConfiguration\n"
                 "  apiServer: {extraArgs: [v=4]}\n",

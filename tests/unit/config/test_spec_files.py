@@ -76,12 +76,12 @@ def test_the_error_names_the_file_or_the_flags(tmp_path: Path) -> None:
         ("workers：3\n", ["does not contain", "line 1: write a colon and a space: 'workers: 3'"]),
         (
             "name: lab\n  workers: 3\n",
-            ["is not YAML", "line 2: mapping values are not allowed here: workers: 3"],
+            ["is not YAML", "line 2: mapping values are not allowed in this context: workers: 3"],
         ),
         ("nodes:\n\tworker: {}\n", ["is not YAML", "line 2: indent with spaces, not with a tab"]),
         ("name: lab\nworkers: !!int x\n", ["is not YAML"]),
-        ("[" * 1000, ["is not YAML"]),
-        ("name: a\n# \0\n", ["is not YAML", "line 2: the character U+0000 is not allowed"]),
+        ("[" * 1000, ["nested more than 100 levels deep"]),
+        ("name: a\n# \0\n", ["is not YAML", "line 2: not YAML: the character U+0000 is not allowed"]),
         ("workers: [\n", ["is not YAML", "line 2"]),
         ("workers:\n\t- 1\n", ["is not YAML", "line 2"]),
         ("!!python/object/apply:os.getcwd []\n", ["is not YAML", "python/object"]),
@@ -113,10 +113,9 @@ def test_a_mapping_may_be_merged_and_something_of_it_replaced(tmp_path: Path) ->
 
 def test_a_file_that_is_no_text(tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
-    config.write_bytes("workers: 1\n# 节点\n".encode("gbk"))
-    with pytest.raises(InvalidSpec, match="is not YAML") as caught:
+    config.write_bytes("workers: 1\nname: 节点\n".encode("gbk"))
+    with pytest.raises(InvalidSpec, match="line 2: this is not text in UTF-8") as caught:
         load(config, {})
-    assert caught.value.evidence == ("line 2: this is not text in UTF-8",)
     assert caught.value.todo == ("save the file as UTF-8 in your editor",)
 
 

@@ -6,17 +6,19 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.application.sources import parsing, rendering
+from kubedrill.application.sources import rendering
 from kubedrill.config import config_file
 from kubedrill.errors import BrokenKubeconfig, InvalidSpec
-from kubedrill.kube.access import kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig_values
+from kubedrill.system.documents import parsing
+from kubedrill.system.documents.limits import Budget, Malformed
 
 MARK = "Xy7pass"
 
 
 def test_in_a_manifest() -> None:
-    with pytest.raises(parsing.Unreadable, match="quote a value that begins with") as caught:
-        parsing.parse(f"kind: Secret\nstringData:\n  password: *{MARK}\n")
+    with pytest.raises(Malformed, match="quote a value that begins with") as caught:
+        parsing.parse(f"kind: Secret\nstringData:\n  password: *{MARK}\n", Budget("a.yaml"))
     assert caught.value.line == 3
     assert MARK not in str(caught.value)
 
@@ -35,7 +37,7 @@ def test_in_a_file_of_kubeadm(tmp_path: Path, password: str) -> None:
 @pytest.mark.parametrize("password", [f"*{MARK}", f"!{MARK}!a"])
 def test_in_a_kubeconfig(password: str) -> None:
     with pytest.raises(BrokenKubeconfig, match="line 4") as caught:
-        kubeconfig_yaml.parse(f"users:\n- name: me\n  user:\n    password: {password}\n")
+        kubeconfig_values.parse(f"users:\n- name: me\n  user:\n    password: {password}\n")
     assert MARK not in str(caught.value)
 
 

@@ -19,6 +19,7 @@ from kubeconfigs import ADMIN, FOREIGN, SERVER, files, mode, read
 
 from kubedrill.errors import BrokenKubeconfig, Busy, KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_files
+from kubedrill.system.documents import reading
 
 # fixtures.
 own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config
@@ -102,7 +103,7 @@ def test_a_tab_in_a_string_of_json_stays(config: Path) -> None:
 
 
 def test_a_hard_link_stays_one(config: Path) -> None:
-    config.write_text(FOREIGN + "# longer than what replaces it" * 200)
+    config.write_text(kubeconfig.merge(FOREIGN, "lab", ADMIN, SERVER + "/longer" * 200))
     other = config.with_name("other")
     other.hardlink_to(config)
     kubeconfig.merge_into(config, "lab", ADMIN, SERVER)
@@ -216,11 +217,11 @@ def test_a_file_of_somebody_else_is_left_alone(
 def test_a_file_that_may_not_be_read_is_one_clear_error(
     config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def refused(_: Path) -> bytes:
+    def refused(*_: object) -> bytes:
         raise PermissionError(errno.EACCES, "Permission denied")
 
     config.write_text(FOREIGN)
-    monkeypatch.setattr(Path, "read_bytes", refused)
+    monkeypatch.setattr(reading, "read_start", refused)
     for attempt in (
         lambda: kubeconfig.list_clusters(config),
         lambda: kubeconfig.remove_from(config, "lab"),

@@ -1,7 +1,7 @@
-"""Parse YAML and JSON manifests as kubectl does, and remember the line of each key.
+"""Parse YAML and JSON as kubectl does, and remember the line of each key.
 
 PyYAML is used only as an event parser. Its own loader refuses an anchor that is defined twice,
-reads dates and `y` differently from kubectl, has no limit on aliases, and crashes on deep nesting.
+and reads dates and `y` differently from kubectl.
 """
 
 from __future__ import annotations
@@ -10,20 +10,15 @@ import base64
 import json
 import math
 import re
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
 import yaml
 
-# The limit on keys and values in all files, counting each use of an alias. Argo CD with its CRDs
-# needs a tenth of it.
-MAX_VALUES = 1_000_000
-TOO_MANY_VALUES_MESSAGE = f"manifests may have {MAX_VALUES} values in all, with aliases expanded"
-# Deeper than any object of Kubernetes, and far from what overflows Python's stack.
-MAX_DEPTH = 200
-UNRENDERED_MESSAGE = "a template that was not rendered"
+from kubedrill.system.documents import measuring
+from kubedrill.system.documents.limits import Budget, Malformed
 
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 # The unquoted words that kubectl reads as a boolean or as null (resolve.go in go-yaml 2).
 _KEYWORD_VALUES = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"), True),
@@ -40,59 +35,46 @@ _RESOLVED_TAGS = [f"{_TAG}{name}" for name in ("int", "float", "bool", "null")]
 # A JSON token: a string, a bracket, a line break (to count lines), or a number or literal.
 _JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|[][{}\n]|[^][{}\s,:"]+')
 _NOT_SPACE = re.compile(r"\S")
-# A line with a template's braces outside of quotes and comments.
-_TEMPLATE_LINE = re.compile(r"[\s-]*([^\s#'\"]+:\s+[^#'\"]*)?\{\{")
-# The parser may report an error up to this many lines after the template braces that caused it.
-_MAX_ERROR_LAG_LINES = 3
-
-
-class Unreadable(ValueError):
-    """Text that kubectl would refuse, or that exceeds a limit. Lines count from 1."""
-
-    def __init__(self, line: int, why: str) -> None:
-        super().__init__(why)
-        self.line = line
 
 
 class Fields(dict[str, Any]):
     """A mapping that knows its first line, and the line of each key."""
 
-    __slots__ = ("key_lines", "line")
+    __slots__ = ("key_lines", "line", "repeated_keys")
 
     def __init__(self, line: int) -> None:
         self.line = line
         self.key_lines: dict[str, int] = {}
+        self.repeated_keys: set[str] | tuple[()] = ()
 
 
 @dataclass(slots=True)
 class ParsedValue:
-    """A parsed value and its first line.
-
-    Args:
-        size: the number of its keys and values, with aliases expanded.
-        depth: how many levels of lists and mappings it has.
-    """
+    """A parsed value and its first line."""
 
     value: Any
     line: int
-    size: int = 1
-    depth: int = 0
 
 
-def parse(text: str) -> list[ParsedValue]:
+def parse(
+    text: str, budget: Budget, resolve: Callable[[str], object] | None = None
+) -> list[ParsedValue]:
     """Return the documents of a text that are not empty. An alias shares its anchor's value.
+
+    Args:
+        resolve: converts an unquoted scalar, in place of `resolve_plain`.
 
     Raises:
         Unreadable: the text is neither YAML nor JSON, is a template, or exceeds a limit.
     """
-    tree = _Tree()
+    budget.require_size(len(text))
+    tree = _Tree(budget.name, resolve or resolve_plain)
     if _is_json(text):
+        _measure_json(text, budget)
         _read_json(text, tree)
     else:
-        try:
-            _read_yaml(text, tree)
-        except yaml.YAMLError as error:
-            raise _convert_yaml_error(text, error) from None
+        parser = measuring.measure(text, budget, allows_lost_bytes=True)
+        _read_yaml(yaml.parse(text, parser), tree)
     return [document for document in tree.documents if document.value is not None]
 
 
@@ -108,18 +90,15 @@ class _OpenCollection:
 class _Tree:
     """Builds documents from the beginnings and ends of collections, and the values in between."""
 
-    def __init__(self) -> None:
+    def __init__(self, name: str, resolve: Callable[[str], object]) -> None:
+        self.name = name
+        self.resolve = resolve
         self.documents: list[ParsedValue] = []
         self._anchors: dict[str | None, ParsedValue] = {}
         self._open_collections: list[_OpenCollection] = []
-        self._size = 0
 
     def begin(self, line: int, anchor: str | None = None, *, is_mapping: bool) -> None:
-        node = ParsedValue(Fields(line) if is_mapping else [], line, depth=1)
-        self._enforce_limits(node, line)
-        # An alias inside this collection would refer to the collection itself. Forget any earlier
-        # anchor of the same name, so that such an alias is an error.
-        self._anchors.pop(anchor, None)
+        node = ParsedValue(Fields(line) if is_mapping else [], line)
         self._open_collections.append(_OpenCollection(node, anchor))
 
     def end(self) -> None:
@@ -127,24 +106,10 @@ class _Tree:
         self._attach(ended.node, ended.anchor)
 
     def add_scalar(self, value: object, line: int, anchor: str | None = None) -> None:
-        node = ParsedValue(value, line)
-        self._enforce_limits(node, line)
-        self._attach(node, anchor)
+        self._attach(ParsedValue(value, line), anchor)
 
-    def add_alias(self, anchor: str | None, line: int) -> None:
-        if anchor not in self._anchors:
-            # Do not name the alias: it may be an unquoted password.
-            problem = "an alias has no complete anchor before it"
-            raise Unreadable(line, f"{problem}; quote a value that begins with *")
-        self._enforce_limits(self._anchors[anchor], line)
+    def add_alias(self, anchor: str | None) -> None:
         self._attach(self._anchors[anchor], None)
-
-    def _enforce_limits(self, node: ParsedValue, line: int) -> None:
-        self._size += node.size
-        if self._size > MAX_VALUES:
-            raise Unreadable(line, TOO_MANY_VALUES_MESSAGE)
-        if len(self._open_collections) + node.depth > MAX_DEPTH:
-            raise Unreadable(line, f"nested more than {MAX_DEPTH} levels deep")
 
     def _attach(self, node: ParsedValue, anchor: str | None) -> None:
         """Add a finished value to its parent. In a mapping, keys and values arrive alternately."""
@@ -154,33 +119,34 @@ class _Tree:
             self.documents.append(node)
             return
         parent = self._open_collections[-1]
-        parent.node.size += node.size
-        parent.node.depth = max(parent.node.depth, node.depth + 1)
         if isinstance(parent.node.value, list):
             parent.node.value.append(node.value)
         elif parent.key is None:
             parent.key = node
         else:
-            _set_field(parent.node.value, parent.key, node.value)
+            _set_field(parent.node.value, parent.key, node.value, self.name)
             parent.key = None
 
 
-def _set_field(fields: Fields, key: ParsedValue, value: Any) -> None:
+def _set_field(fields: Fields, key: ParsedValue, value: Any, file: str) -> None:
     if isinstance(key.value, dict | list):  # YAML reads {{ name }} as a mapping in a key's place
-        raise Unreadable(key.line, UNRENDERED_MESSAGE)
+        raise Malformed(file, key.line, measuring.UNRENDERED_MESSAGE)
     if key.value == "<<" and isinstance(value, dict | list):
-        _merge_fields(fields, value if isinstance(value, list) else [value], key.line)
+        _merge_fields(fields, value if isinstance(value, list) else [value], key.line, file)
         return
     name = key.value if isinstance(key.value, str) else json.dumps(key.value)
+    if name in fields:
+        fields.repeated_keys = fields.repeated_keys or set()
+        fields.repeated_keys.add(name)
     fields[name] = value
     fields.key_lines[name] = key.line
 
 
-def _merge_fields(fields: Fields, sources: list[Any], line: int) -> None:
+def _merge_fields(fields: Fields, sources: list[Any], line: int, file: str) -> None:
     """Apply the merge key `<<`. Unlike standard YAML, kubectl lets it override earlier keys."""
     for source in reversed(sources):
         if not isinstance(source, Fields):
-            raise Unreadable(line, "only mappings can be merged with <<")
+            raise Malformed(file, line, "only mappings can be merged with <<")
         fields.update(source)
         fields.key_lines.update(source.key_lines)
 
@@ -199,6 +165,27 @@ def _is_json(text: str) -> bool:
         return False
 
 
+def _measure_json(text: str, budget: Budget) -> None:
+    line = 1
+    depth = 0
+    values = 0
+    for token in _JSON_TOKEN.finditer(text):
+        match token[0]:
+            case "\n":
+                line += 1
+            case "{" | "[":
+                values += 1
+                depth += 1
+                budget.require_depth(depth, line)
+            case "}" | "]":
+                depth -= 1
+            case _:
+                values += 1
+        if values > budget.limits.max_values:
+            break
+    budget.spend(values, len(text), line)
+
+
 def _read_json(text: str, tree: _Tree) -> None:
     line = 1
     for token in _JSON_TOKEN.finditer(text):
@@ -212,35 +199,35 @@ def _read_json(text: str, tree: _Tree) -> None:
             case word if word.startswith('"'):
                 tree.add_scalar(json.loads(word), line)
             case word:
-                tree.add_scalar(_resolve_plain(word), line)
+                tree.add_scalar(tree.resolve(word), line)
 
 
-def _read_yaml(text: str, tree: _Tree) -> None:
-    for event in yaml.parse(text, _LOADER):
+def _read_yaml(events: Iterable[yaml.Event], tree: _Tree) -> None:
+    for event in events:
         line = event.start_mark.line + 1 if event.start_mark else 1
         if isinstance(event, yaml.ScalarEvent):
-            tree.add_scalar(_resolve_scalar(event, line), line, event.anchor)
+            tree.add_scalar(_resolve_scalar(event, line, tree), line, event.anchor)
         elif isinstance(event, yaml.CollectionStartEvent):
             tree.begin(line, event.anchor, is_mapping=isinstance(event, yaml.MappingStartEvent))
         elif isinstance(event, yaml.CollectionEndEvent):
             tree.end()
         elif isinstance(event, yaml.AliasEvent):
-            tree.add_alias(event.anchor, line)
+            tree.add_alias(event.anchor)
 
 
-def _resolve_scalar(event: yaml.ScalarEvent, line: int) -> object:
+def _resolve_scalar(event: yaml.ScalarEvent, line: int, tree: _Tree) -> object:
     is_plain = not event.style and not event.tag
     if is_plain or event.tag in _RESOLVED_TAGS:
-        return _resolve_plain(event.value)
+        return tree.resolve(event.value)
     if event.tag != f"{_TAG}binary":
         return event.value
     try:
         return base64.b64decode(event.value).decode(errors="replace")
     except ValueError:
-        raise Unreadable(line, "!!binary needs base64") from None
+        raise Malformed(tree.name, line, "!!binary needs base64") from None
 
 
-def _resolve_plain(text: str) -> object:
+def resolve_plain(text: str) -> object:
     """Convert an unquoted scalar to a boolean, null or number, or else return it as a string."""
     if text in _KEYWORD_VALUES:
         return _KEYWORD_VALUES[text]
@@ -255,16 +242,3 @@ def _resolve_plain(text: str) -> object:
         return text
     number = float(digits)
     return int(number) if number.is_integer() else number
-
-
-def _convert_yaml_error(text: str, error: yaml.YAMLError) -> Unreadable:
-    """Convert PyYAML's error, and blame an unrendered template if there are braces nearby."""
-    mark = getattr(error, "problem_mark", None)
-    # An error about a character has only its offset.
-    index = mark.line if mark else text.count("\n", 0, getattr(error, "position", 0))
-    lines = text.splitlines()[: index + 1]
-    for suspect in range(max(0, len(lines) - 1 - _MAX_ERROR_LAG_LINES), len(lines)):
-        if _TEMPLATE_LINE.match(lines[suspect]):
-            return Unreadable(suspect + 1, UNRENDERED_MESSAGE)
-    problem = getattr(error, "problem", None) or str(error).splitlines()[0]
-    return Unreadable(index + 1, f"not YAML: {problem}")

@@ -1,0 +1,132 @@
+"""Measure YAML against its limits before any value is built, and word the parser's errors."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+import yaml
+
+from kubedrill.system.documents import yaml_errors
+from kubedrill.system.documents.limits import Budget, Malformed, NotUnicode
+from kubedrill.system.documents.reading import REPLACEMENT
+
+# libyaml is many times faster than PyYAML's own parser, and kubectl's parser is a port of it.
+if TYPE_CHECKING or not hasattr(yaml, "CSafeLoader"):
+    from yaml import SafeLoader as FastLoader
+else:
+    from yaml import CSafeLoader as FastLoader
+
+__all__ = ["UNRENDERED_MESSAGE", "FastLoader", "explaining_errors", "measure"]
+
+UNRENDERED_MESSAGE = "a template that was not rendered"
+# A line with a template's braces outside of quotes and comments.
+_TEMPLATE_LINE = re.compile(r"[\s-]*+([^\s#'\"]+:\s++[^#'\"]*)?\{\{")
+# The parser may report an error up to this many lines after the template braces that caused it.
+_MAX_ERROR_LAG_LINES = 3
+
+
+def measure(text: str, budget: Budget, *, allows_lost_bytes: bool = False) -> Any:
+    """Charge a text to a budget, and return the class of PyYAML that can parse it.
+
+    An alias counts like a copy of its anchor's value.
+
+    Args:
+        allows_lost_bytes: accept values in which `reading.decode` has replaced bytes.
+
+    Raises:
+        Unreadable: the text is not YAML, exceeds a limit, or has lost bytes in a value.
+    """
+    budget.require_size(len(text))
+    has_lost_bytes = REPLACEMENT in text and not allows_lost_bytes
+    with explaining_errors(text, budget.name):
+        try:
+            _measure_events(FastLoader(text), budget, has_lost_bytes)
+        except yaml.MarkedYAMLError as error:
+            # libyaml looks ahead, and may reach its own, higher limit before we see ours.
+            if error.problem_mark and error.problem == "exceeded maximum nesting depth":
+                budget.require_depth(budget.limits.max_depth + 1, error.problem_mark.line + 1)
+            if error.problem != "found unexpected ':'":
+                raise
+            # `{gpu:}` is valid YAML, and libyaml alone refuses it.
+            _measure_events(yaml.SafeLoader(text), budget, has_lost_bytes)
+            return yaml.SafeLoader
+    return FastLoader
+
+
+def _measure_events(loader: Any, budget: Budget, has_lost_bytes: bool) -> None:
+    # This loop runs a million times, so it counts in local variables and calls little.
+    values_left = budget.limits.max_values - budget.values
+    bytes_left = budget.limits.max_bytes - budget.expanded_bytes
+    values = 0
+    size = 0
+    # The deepest level within the innermost open collection.
+    deepest = 0
+    # For each open collection: its anchor, and the three counters at its start.
+    opened: list[tuple[str | None, int, int, int]] = []
+    # For each anchor: the values, the bytes and the levels of its value.
+    anchors: dict[str | None, tuple[int, int, int]] = {}
+    for event in iter(loader.get_event, None):
+        kind = type(event)
+        if kind is yaml.ScalarEvent:
+            length = len(event.value.encode())
+            values += 1
+            size += length
+            if event.anchor:
+                anchors[event.anchor] = (1, length, 0)
+            if has_lost_bytes and REPLACEMENT in event.value:
+                raise NotUnicode(budget.name, event.start_mark.line + 1)
+        elif kind is yaml.MappingStartEvent or kind is yaml.SequenceStartEvent:
+            # An alias inside this collection would refer to the collection itself. Forget any
+            # earlier anchor of the same name, so that such an alias is an error.
+            anchors.pop(event.anchor, None)
+            opened.append((event.anchor, values, size, deepest))
+            values += 1
+            deepest = len(opened)
+            budget.require_depth(deepest, event.start_mark.line + 1)
+        elif kind is yaml.MappingEndEvent or kind is yaml.SequenceEndEvent:
+            anchor, values_before, size_before, deepest_before = opened.pop()
+            if anchor:
+                anchors[anchor] = (
+                    values - values_before,
+                    size - size_before,
+                    deepest - len(opened),
+                )
+            deepest = max(deepest, deepest_before)
+        elif kind is yaml.AliasEvent:
+            line = event.start_mark.line + 1
+            if event.anchor not in anchors:
+                # Do not name the alias: it may be an unquoted password.
+                problem = "an alias has no complete anchor before it"
+                raise Malformed(budget.name, line, f"{problem}; quote a value that begins with *")
+            anchor_values, anchor_size, anchor_depth = anchors[event.anchor]
+            values += anchor_values
+            size += anchor_size
+            deepest = max(deepest, len(opened) + anchor_depth)
+            budget.require_depth(deepest, line)
+        if values > values_left or size > bytes_left:
+            break
+    budget.spend(values, size, event.start_mark.line + 1)
+
+
+@contextlib.contextmanager
+def explaining_errors(text: str, name: str) -> Iterator[None]:
+    """Turn an error of PyYAML into Malformed, with the original as its cause."""
+    try:
+        yield
+    except yaml.reader.ReaderError as error:
+        line = text.count("\n", 0, text.find(chr(error.character))) + 1
+        why = f"not YAML: the character U+{error.character:04X} is not allowed"
+        raise Malformed(name, line, why) from error
+    except yaml.MarkedYAMLError as error:
+        index = error.problem_mark.line if error.problem_mark else 0
+        lines = text.splitlines()[: index + 1]
+        for suspect in range(max(0, len(lines) - 1 - _MAX_ERROR_LAG_LINES), len(lines)):
+            if _TEMPLATE_LINE.match(lines[suspect]):
+                raise Malformed(name, suspect + 1, UNRENDERED_MESSAGE) from error
+        why = yaml_errors.hide_values(f"not YAML: {error.problem}")
+        raise Malformed(name, index + 1, why) from error
+    except UnicodeEncodeError as error:  # from a flag, or from an escape of JSON
+        raise NotUnicode(name, text.count("\n", 0, error.start) + 1) from None
