@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
-from kubedrill.kube.access import kubeconfig_files, kubeconfig_values
+from kubedrill.kube.access import kubeconfig_editor, kubeconfig_files, kubeconfig_values
 from kubedrill.kube.access.kubeconfig_values import (
     CURRENT_CONTEXT,
     LISTS,
@@ -106,8 +106,6 @@ def _edit(
 ) -> str:
     """Return a changed kubeconfig. `root` is the parsed `text`; for the rest, see the editor."""
     if root:
-        from kubedrill.kube.access import kubeconfig_editor
-
         return kubeconfig_editor.edit(text, name, entries, current)
     comments = [f"{line}\n" for line in text.splitlines() if line.lstrip().startswith("#")]
     lists = {key: [entry] for key, entry in entries.items()}

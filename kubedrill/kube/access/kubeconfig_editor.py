@@ -1,23 +1,10 @@
-"""Change the user's kubeconfig with ruamel.yaml, which keeps comments, quotes and anchors.
-
-Import this module late, and only to write: ruamel.yaml reads 20 times slower than libyaml.
-"""
+"""Change entries in the text of a kubeconfig, and nothing else that kubectl reads."""
 
 from __future__ import annotations
 
-import io
-import re
-import sys
+import contextlib
+import json
 from collections.abc import Mapping
-from typing import Any
-
-from ruamel.yaml import YAML
-from ruamel.yaml.comments import CommentedMap, CommentedSeq
-from ruamel.yaml.constructor import RoundTripConstructor
-from ruamel.yaml.error import CommentMark, YAMLError
-from ruamel.yaml.resolver import VersionedResolver
-from ruamel.yaml.scanner import ScannerError
-from ruamel.yaml.tokens import CommentToken
 
 from kubedrill.kube.access import kubeconfig_values
 from kubedrill.kube.access.kubeconfig_values import CURRENT_CONTEXT, Entry
@@ -25,128 +12,40 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.system.documents import parsing
 from kubedrill.system.documents.limits import KUBECONFIG, Budget, Unreadable
 
-# Tabs that kubectl allows and ruamel.yaml does not. Group 1 matches quoted text instead.
-_TABS = re.compile(r"""("(?:\\.|[^"\\\n])*"?|'[^'\n]*')|\t""")
-
-
-class _SpellingResolver(VersionedResolver):
-    """Takes no scalar for a number, boolean or date, so each is written back as it was spelled."""
-
-    def resolve(self, kind: Any, value: Any, implicit: Any) -> Any:
-        return super().resolve(kind, value, implicit if value in ("", "<<") else (False, False))
-
-
-class _LastKeyWins(RoundTripConstructor):
-    """Accepts a repeated key, as kubectl does."""
-
-    def check_mapping_key(
-        self, node: Any, key_node: Any, mapping: Any, key: Any, value: Any
-    ) -> bool:
-        return True
-
 
 def edit(text: str, name: str, entries: Mapping[str, Entry | None], current: str | None) -> str:
     """Return a kubeconfig in which kubectl reads the same as before, but for these changes.
+
+    If ruamel.yaml would change any other value, the file is written without comments, as kubectl
+    writes it.
 
     Args:
         text: a kubeconfig that `kubeconfig_values.parse` has accepted.
         entries: for each list, the entry that replaces those called `name`; None removes them.
         current: the new current context; None keeps it.
     """
-    stream = io.StringIO()
-    try:
-        root = _load(text)
-        for key, entry in entries.items():
-            _replace_entry(root, key, name, entry)
-        if current is not None:
-            root[CURRENT_CONTEXT] = _load(to_yaml([[current]]))[0]
-        _create_yaml().dump(root, stream)
-        is_intact = _read_rest(stream.getvalue(), name) == _read_rest(text, name)
-    except (YAMLError, Unreadable, ValueError, LookupError):  # the last two: `!!int x`, `!!bool x`
-        is_intact = False
-    if not is_intact:
-        why = "it uses YAML that kubedrill cannot write back without changing a value"
-        raise kubeconfig_values.build_broken_error(why)
-    return stream.getvalue()
+    wanted = _read_as_kubectl(text)
+    is_plain = to_yaml([wanted]) == text
+    for key, entry in entries.items():
+        names = kubeconfig_values.list_names(wanted, key)
+        items = [item for index, item in enumerate(wanted.get(key) or ()) if names[index] != name]
+        if entry is not None:
+            items.insert(names.index(name) if name in names else len(items), entry)
+        if names or items:
+            wanted[key] = items
+    if current is not None:
+        wanted[CURRENT_CONTEXT] = current
+    # A plain file has nothing to keep. With 2000 contexts, ruamel.yaml takes 9 s longer.
+    if not is_plain:
+        from kubedrill.kube.access import kubeconfig_round_trip
+
+        edited = kubeconfig_round_trip.edit(text, name, entries, current)
+        with contextlib.suppress(Unreadable):
+            if edited and _read_as_kubectl(edited) == wanted:
+                return edited
+    return to_yaml([wanted])
 
 
-def _create_yaml() -> YAML:
-    yaml = YAML()
-    yaml.Resolver = _SpellingResolver
-    yaml.Constructor = _LastKeyWins
-    yaml.preserve_quotes = True
-    yaml.width = sys.maxsize
-    return yaml
-
-
-def _load(text: str) -> Any:
-    """Return the only document that is not empty."""
-    try:
-        documents = list(_create_yaml().load_all(text))
-    except ScannerError:
-        documents = list(_create_yaml().load_all(_TABS.sub(lambda tab: tab[1] or " ", text)))
-    return next(document for document in documents if isinstance(document, dict | list))
-
-
-def _read_rest(text: str, name: str) -> Entry:
-    """Return what kubectl reads in a kubeconfig, without the parts that `edit` may change."""
+def _read_as_kubectl(text: str) -> Entry:
     root = parsing.parse(text, Budget("the kubeconfig", KUBECONFIG))[0].value
-    rest = {**root, CURRENT_CONTEXT: None}
-    for key in kubeconfig_values.LISTS:
-        items = kubeconfig_values.list_items(root, key)
-        rest[key] = [item for item in items if kubeconfig_values.read_text(item, "name") != name]
-    return rest
-
-
-def _replace_entry(root: Any, key: str, name: str, entry: Entry | None) -> None:
-    names = kubeconfig_values.list_names(root, key)
-    positions = [index for index, other in enumerate(names) if other == name]
-    for index in reversed(positions):
-        comments = _take_comments(root[key], index)
-        del root[key][index]
-        _add_comments(root, key, index - 1, comments)
-    if entry is None:
-        return
-    new_items = _load(to_yaml([[entry]]))
-    position = positions[0] if positions else len(names)
-    if not kubeconfig_values.list_items(root, key):
-        comments = _take_comments(root, key) if key in root else ""
-        root[key] = new_items
-    else:
-        comments = _take_comments(root[key], position - 1) if position else ""
-        root[key].insert(position, new_items[0])
-    _add_comments(root, key, position, comments)
-
-
-def _find_comment_slot(parent: Any, key: Any) -> tuple[list[Any], int]:
-    """Return where the comments below a value are: ruamel.yaml ties them to its last scalar."""
-    value = parent[key]
-    if isinstance(value, CommentedMap | CommentedSeq) and value and not value.fa.flow_style():
-        last_key = list(value)[-1] if isinstance(value, CommentedMap) else len(value) - 1
-        return _find_comment_slot(value, last_key)
-    return parent.ca.items.setdefault(key, [None] * 4), 2 if isinstance(parent, dict) else 0
-
-
-def _take_comments(parent: Any, key: Any) -> str:
-    """Remove and return the lines of comments below a value. They are about what follows it."""
-    slots, index = _find_comment_slot(parent, key)
-    if slots[index] is None:
-        return ""
-    same_line, _, lines_below = slots[index].value.partition("\n")
-    slots[index].value = f"{same_line}\n"
-    return str(lines_below)
-
-
-def _add_comments(root: Any, key: str, position: int, comments: str) -> None:
-    """Put lines of comments below an item of a list. Position -1 is the top of the list."""
-    if not comments:
-        return
-    if position < 0 and root[key]:
-        slots = root.ca.items.setdefault(key, [None] * 4)
-        slots[3] = [*(slots[3] or ()), CommentToken(comments, CommentMark(0))]
-        return
-    if position < 0:
-        root[key].fa.set_flow_style()
-    slots, index = _find_comment_slot(*((root, key) if position < 0 else (root[key], position)))
-    slots[index] = slots[index] or CommentToken("\n", CommentMark(0))
-    slots[index].value += comments
+    return dict(json.loads(json.dumps(root)))  # plain values, of which aliases share none

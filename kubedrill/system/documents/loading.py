@@ -84,7 +84,9 @@ class TextLoader(SettingsLoader):
 def compose(text: str, budget: Budget, loader: type[TypedLoader] = TypedLoader) -> list[yaml.Node]:
     """Return the root node of each document that is not empty."""
     parser = measure(text, budget)
-    composer = type("Composer", (parser,), {"yaml_implicit_resolvers": loader.yaml_implicit_resolvers})
+    composer = type(
+        "Composer", (parser,), {"yaml_implicit_resolvers": loader.yaml_implicit_resolvers}
+    )
     with explaining_errors(text, budget.name):
         return [node for node in yaml.compose_all(text, composer) if node.tag != _NULL_TAG]
 

@@ -22,9 +22,15 @@ else:
 __all__ = ["UNRENDERED_MESSAGE", "FastLoader", "explaining_errors", "measure"]
 
 UNRENDERED_MESSAGE = "a template that was not rendered"
-# A line with a template's braces outside of quotes and comments.
-_TEMPLATE_LINE = re.compile(r"[\s-]*+([^\s#'\"]+:\s++[^#'\"]*)?\{\{")
-# The parser may report an error up to this many lines after the template braces that caused it.
+# Lines that explain an error better than the parser does.
+_SUSPECT_LINES = {
+    # A template's braces outside of quotes and comments.
+    UNRENDERED_MESSAGE: re.compile(r"[\s-]*+([^\s#'\"]+:\s++[^#'\"]*)?\{\{"),
+    "not YAML: indent with spaces, not with a tab": re.compile(r" *+\t"),
+    "not YAML: remove the ``` of Markdown": re.compile("```"),
+    "not YAML: replace the no-break space": re.compile(r"[ -]*+([^\s:]++:)?\xa0"),
+}
+# The parser may report an error up to this many lines after the line that caused it.
 _MAX_ERROR_LAG_LINES = 3
 
 
@@ -50,7 +56,7 @@ def measure(text: str, budget: Budget, *, allows_lost_bytes: bool = False) -> An
                 budget.require_depth(budget.limits.max_depth + 1, error.problem_mark.line + 1)
             if error.problem != "found unexpected ':'":
                 raise
-            # `{gpu:}` is valid YAML, and libyaml alone refuses it.
+            # `{gpu:}` is refused by libyaml, but neither by kubectl nor by PyYAML's own parser.
             _measure_events(yaml.SafeLoader(text), budget, has_lost_bytes)
             return yaml.SafeLoader
     return FastLoader
@@ -124,8 +130,9 @@ def explaining_errors(text: str, name: str) -> Iterator[None]:
         index = error.problem_mark.line if error.problem_mark else 0
         lines = text.splitlines()[: index + 1]
         for suspect in range(max(0, len(lines) - 1 - _MAX_ERROR_LAG_LINES), len(lines)):
-            if _TEMPLATE_LINE.match(lines[suspect]):
-                raise Malformed(name, suspect + 1, UNRENDERED_MESSAGE) from error
+            for why, pattern in _SUSPECT_LINES.items():
+                if pattern.match(lines[suspect]):
+                    raise Malformed(name, suspect + 1, why) from error
         why = yaml_errors.hide_values(f"not YAML: {error.problem}")
         raise Malformed(name, index + 1, why) from error
     except UnicodeEncodeError as error:  # from a flag, or from an escape of JSON

@@ -81,7 +81,10 @@ def test_the_error_names_the_file_or_the_flags(tmp_path: Path) -> None:
         ("nodes:\n\tworker: {}\n", ["is not YAML", "line 2: indent with spaces, not with a tab"]),
         ("name: lab\nworkers: !!int x\n", ["is not YAML"]),
         ("[" * 1000, ["nested more than 100 levels deep"]),
-        ("name: a\n# \0\n", ["is not YAML", "line 2: not YAML: the character U+0000 is not allowed"]),
+        (
+            "name: a\n# \0\n",
+            ["is not YAML", "line 2: not YAML: the character U+0000 is not allowed"],
+        ),
         ("workers: [\n", ["is not YAML", "line 2"]),
         ("workers:\n\t- 1\n", ["is not YAML", "line 2"]),
         ("!!python/object/apply:os.getcwd []\n", ["is not YAML", "python/object"]),

@@ -278,7 +278,7 @@ def test_files_from_windows(tmp_path: Path) -> None:
         ({"haproxy.cfg": haproxy("{{ vip }}:1")}, "haproxy.cfg:2 has a placeholder"),
         ({"haproxy.cfg": haproxy(servers="${HOST}")}, "haproxy.cfg:5: cannot map"),
         ({"haproxy.cfg": haproxy(servers="a b c d e f")}, "more than 5"),
-        ({"haproxy.cfg": "#" * 300_000}, "larger than"),
+        ({"haproxy.cfg": "#" * 300_000}, "may have 256 KiB"),
         ({"keepalived.conf": keepalived(address="2001:db8::1")}, "IPv4"),
         (
             {"keepalived.conf": f"{keepalived()}virtual_server 192.0.2.200 6443 {{}}"},

@@ -119,6 +119,13 @@ def test_of_a_repeated_key_the_last_value_stays() -> None:
     assert kubeconfig_values.parse(add_and_remove(text))["users"][0]["user"] == {"token": "new"}
 
 
-def test_an_edit_that_would_change_a_value_is_refused() -> None:
-    with pytest.raises(BrokenKubeconfig, match="without changing a value"):
-        kubeconfig.merge("users: &mine\n- name: me\ncopy: *mine\n", "lab", ADMIN, SERVER)
+def test_a_list_that_an_alias_shares_changes_in_one_place() -> None:
+    merged = kubeconfig.merge("users: &mine\n- name: me\ncopy: *mine\n", "lab", ADMIN, SERVER)
+    root = kubeconfig_values.parse(merged)
+    assert kubeconfig_values.list_names(root, "users") == ["me", "kubedrill-lab"]
+    assert root["copy"] == [{"name": "me"}]
+
+
+def test_comments_after_braces_and_on_emptied_lists_stay() -> None:
+    text = "users:\n- {name: me}  # mine\nclusters: []  # none\ncontexts:  # none\nkind: Config\n"
+    assert add_and_remove(text).count("#") == 3

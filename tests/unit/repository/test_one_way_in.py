@@ -33,7 +33,7 @@ TRUSTED = {
     "kube/access/certificate_login.py",
     "kube/access/credentials.py",
     "kube/access/kubeconfig.py",
-    "kube/access/kubeconfig_editor.py",
+    "kube/access/kubeconfig_round_trip.py",
     "kube/components/metallb.py",
     "kube/components/static_manifest.py",
     "kube/yaml_text.py",

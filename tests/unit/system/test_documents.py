@@ -299,6 +299,19 @@ def test_errors_are_bounded(kind: str) -> None:
     assert len(caught.value.evidence) == limits.MAX_PROBLEMS + 1
 
 
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        (f"```yaml\n{POD}```\n", "line 1: .* Markdown"),
+        (POD.replace("kind: ", "kind:\xa0"), "line 2: .* no-break space"),
+        (POD.replace("  name", "\tname"), "line 4: .* tab"),
+    ],
+)
+def test_an_error_names_what_pasting_has_done(text: str, cause: str) -> None:
+    with pytest.raises(KubedrillError, match=cause):
+        read("manifest", text)
+
+
 def test_the_manual_has_each_limit() -> None:
     manual = (paths.repository() / "docs/commands.md").read_text()
     for kind in (limits.MANIFESTS, limits.KUBECONFIG, limits.SETTINGS):
