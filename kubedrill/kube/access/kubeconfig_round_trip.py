@@ -62,6 +62,7 @@ def edit(text: str, name: str, entries: Mapping[str, Entry | None], current: str
         for key, entry in entries.items():
             _replace_entry(root, key, name, entry)
         if current is not None:
+            root[CURRENT_CONTEXT] = None  # else the new name gets the quotes of the old one
             root[CURRENT_CONTEXT] = _load(to_yaml([[current]]))[0]
         _create_yaml().dump(root, stream)
     except (YAMLError, ValueError, LookupError):  # the last two: `!!int x` and `!!bool x`
@@ -85,7 +86,8 @@ def _load(text: str) -> Any:
         documents = list(_create_yaml().load_all(text))
     except ScannerError:
         documents = list(_create_yaml().load_all(_TABS.sub(lambda tab: tab[1] or " ", text)))
-    return next(document for document in documents if isinstance(document, dict | list))
+    (root,) = (document for document in documents if isinstance(document, dict | list))
+    return root
 
 
 def _replace_entry(root: Any, key: str, name: str, entry: Entry | None) -> None:
