@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Any, NamedTuple
 
-from kubedrill.application.label_index import selector_of
+from kubedrill.application.label_index import LabelIndex, selector_of
 from kubedrill.application.metadata import labels_of, namespaced_name
 from kubedrill.kube.objects import Object
-from kubedrill.kube.selectors import Labels, match_labels, match_selector
+from kubedrill.kube.selectors import Labels, match_selector
 
 KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 RESOURCES = tuple(f"{kind.lower()}s" for kind in KINDS)
@@ -165,6 +165,7 @@ def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
     services = {namespaced_name(item): item for item in items if item["kind"] == "Service"}
     namespace_objects = [item for item in items if item["kind"] == "Namespace"]
     namespaces = {item["metadata"]["name"]: labels_of(item) for item in namespace_objects}
+    pods = LabelIndex((_describe_pod(item), item) for item in items if item["kind"] in _WITH_PODS)
     webhooks = []
     for configuration in (item for item in items if item["kind"] in KINDS):
         for index, fields in enumerate(_drop_nulls(configuration).get("webhooks", ())):
@@ -173,7 +174,7 @@ def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
             service = services.get(namespaced_name({"metadata": fields["clientConfig"]["service"]}))
             # A Service without a selector points outside the cluster. A missing Service may not.
             if service is None or selector_of(service):
-                pod_labels = _find_pod_labels(service, items) if service else None
+                pod_labels = _find_pod_labels(service, pods) if service else None
                 webhooks.append(Webhook(configuration, index, fields, pod_labels, namespaces))
     # A configuration is cluster-scoped, but findings are listed by namespace. Give it the namespace
     # of its pods.
@@ -191,15 +192,16 @@ def _drop_nulls(value: Any) -> Any:
     return value
 
 
-def _find_pod_labels(service: Object, items: Sequence[Object]) -> Labels | None:
-    for item in items:
-        if item["kind"] not in _WITH_PODS:
-            continue
-        if item["metadata"]["namespace"] != service["metadata"]["namespace"]:
-            continue
-        labels = labels_of(item["spec"].get("template", item))
-        if match_labels(service["spec"]["selector"], labels):
-            return {_TEMPLATE_HASH_LABEL: "", **labels} if item["kind"] == "Deployment" else labels
+def _describe_pod(item: Object) -> Object:
+    """Return the metadata of a pod, or of the pods that a workload creates."""
+    labels = labels_of(item["spec"].get("template", item))
+    return {"metadata": {"namespace": item["metadata"]["namespace"], "labels": labels}}
+
+
+def _find_pod_labels(service: Object, pods: LabelIndex[Object]) -> Labels | None:
+    for item in pods.selected_by(service):
+        labels = labels_of(_describe_pod(item))
+        return {_TEMPLATE_HASH_LABEL: "", **labels} if item["kind"] == "Deployment" else labels
     return None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import chain
 
@@ -47,7 +47,6 @@ class Workload:
         budgets: the PodDisruptionBudgets of its pods.
         shares: whether its selector also selects pods of other workloads.
         autoscaler: its HorizontalPodAutoscaler or ScaledObject, if it has one.
-        all_budgets: the budgets of all workloads, whose names a new one must not take.
         rollout: the Argo Rollout that runs the pods, with this workload as a mere template.
         canary: the Canary of Flagger that runs a copy of this workload.
     """
@@ -58,7 +57,6 @@ class Workload:
     budgets: tuple[Budget, ...] = ()
     shares: bool = False
     autoscaler: Object | None = None
-    all_budgets: tuple[Budget, ...] = field(default=(), compare=False, repr=False)
     rollout: Object | None = None
     canary: Object | None = None
 
@@ -278,6 +276,10 @@ class Inventory:
         return {key_of(item): item for item in self.items}
 
     @cached_property
+    def workloads_by_key(self) -> dict[tuple[str, ...], Workload]:
+        return {key_of(workload.item): workload for workload in self.workloads}
+
+    @cached_property
     def autoscalers_by_target(self) -> dict[tuple[str, ...], Object]:
         """The autoscalers by the kind, namespace and name of what they scale."""
         return _index_by_target(self.autoscalers, "scaleTargetRef")
@@ -293,6 +295,13 @@ class Inventory:
         return by_key
 
     @cached_property
+    def unexamined_by_kind(self) -> Mapping[str, list[Located]]:
+        by_kind: dict[str, list[Located]] = {}
+        for item in self.unexamined:
+            by_kind.setdefault(item["kind"], []).append(item)
+        return by_kind
+
+    @cached_property
     def bindings_by_account(self) -> Mapping[tuple[str, str], list[Object]]:
         """The RoleBindings and ClusterRoleBindings, by the namespace and name of each subject."""
         bindings = defaultdict(list)
@@ -305,7 +314,7 @@ class Inventory:
     @cached_property
     def workload_index(self) -> LabelIndex[Workload]:
         """The workloads, by the labels of their pod templates."""
-        return _index_workloads(self.workloads)
+        return index_workloads(self.workloads)
 
     @cached_property
     def owner_index(self) -> LabelIndex[Workload]:
@@ -421,13 +430,13 @@ def _index_by_target(items: Iterable[Object], field: str) -> dict[tuple[str, ...
     return {target_key(item, field): item for item in items}
 
 
-def _index_workloads(workloads: Sequence[Workload]) -> LabelIndex[Workload]:
+def index_workloads(workloads: Iterable[Workload]) -> LabelIndex[Workload]:
     return LabelIndex((workload.serving_pod, workload) for workload in workloads)
 
 
 def _attach_related_objects(workloads: Sequence[Workload], others: Inventory) -> Iterator[Workload]:
     """Yield each workload with the objects that belong to it."""
-    index = _index_workloads(workloads)
+    index = index_workloads(workloads)
     # A Workload contains dictionaries and is not hashable, so `id` serves as its key.
     services = defaultdict(list)
     for service in others.services:
@@ -450,7 +459,6 @@ def _attach_related_objects(workloads: Sequence[Workload], others: Inventory) ->
             budgets=tuple(budgets[id(workload)]),
             shares=len(index.selected_by(workload.item)) > 1,
             autoscaler=others.autoscalers_by_target.get(key_of(workload.scale_target)),
-            all_budgets=others.budgets,
         )
 
 

@@ -7,6 +7,7 @@ they serve the same Service.
 from __future__ import annotations
 
 import functools
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from kubedrill.application.workloads import Inventory, Workload
@@ -50,7 +51,8 @@ def list_workloads_with_clients(inventory: Inventory) -> list[Workload]:
 # Cached, because the rules look up the team of every member of every team.
 @functools.lru_cache(maxsize=1)
 def _find_teams(inventory: Inventory) -> dict[int, Team]:
-    return {id(workload): _choose_team(workload, inventory) for workload in inventory.serving}
+    teams = {id(item): Team(item, inventory.list_backends(item)) for item in inventory.services}
+    return {id(workload): _choose_team(workload, teams) for workload in inventory.serving}
 
 
 def find_team(workload: Workload, inventory: Inventory) -> Team:
@@ -58,12 +60,12 @@ def find_team(workload: Workload, inventory: Inventory) -> Team:
     return _find_teams(inventory)[id(workload)]
 
 
-def _choose_team(workload: Workload, inventory: Inventory) -> Team:
+def _choose_team(workload: Workload, team_by_service: Mapping[int, Team]) -> Team:
     ports = [port for port in workload.ports if port.is_for_clients]
     if not ports:
         # Take the port that clients would most likely use, which is the first.
         ports = list(workload.ports[:1])
-    teams = [Team(port.service, inventory.list_backends(port.service)) for port in ports]
+    teams = [team_by_service[id(port.service)] for port in ports]
     return min(teams, key=lambda team: team.min_pods)
 
 

@@ -6,8 +6,9 @@ An "ordinary" object is neither a hook nor from crds/.
 from __future__ import annotations
 
 import base64
+import functools
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from kubedrill.application import pods, references
 from kubedrill.application.metadata import (
@@ -34,6 +35,8 @@ _CHART_LABELS = ("helm.sh/chart", "chart")
 _CHART_VERSION = re.compile(r"-(v?\d+\.\d+\.\d+.*)")
 _OLD_VALUE_NEEDED = "anything still needs the old value"
 _HOOK_ANNOTATION = ("metadata", "annotations", "helm.sh/hook")
+# The objects of each key. A hook and an ordinary object may have the same one.
+_Definitions = dict[tuple[str, ...], list[Located]]
 
 
 def _list_objects_in_files(inventory: Inventory | None) -> list[Located]:
@@ -48,12 +51,19 @@ def _list_dependencies(item: Located) -> list[references.Reference]:
     return references.list_with_account(spec, item["metadata"]["namespace"])
 
 
-def _find_dependent_workload(item: Located, inventory: Inventory) -> Workload | None:
+@functools.lru_cache(maxsize=3)  # the new version, the old one, and None
+def _index_objects_in_files(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
+    return {key_of(item): item for item in _list_objects_in_files(inventory)}
+
+
+def _index_dependent_workloads(inventory: Inventory) -> Mapping[tuple[str, ...], Workload]:
+    """Return the first workload that needs an object, by the object's key. Hooks do not count."""
+    dependents: dict[tuple[str, ...], Workload] = {}
     for workload in inventory.workloads:
-        assert isinstance(workload.item, Located), "hooks are known only from files"
-        if not list_hooks(workload.item) and key_of(item) in _list_dependencies(workload.item):
-            return workload
-    return None
+        if isinstance(workload.item, Located) and not list_hooks(workload.item):
+            for key in _list_dependencies(workload.item):
+                dependents.setdefault(key, workload)
+    return dependents
 
 
 @rule(
@@ -75,8 +85,9 @@ def deleted_by_helm(inventory: Inventory) -> Iterator[Problem]:
         if not list_hooks(item)
     }
     hooks = [item for item in (*written, *inventory.later_hooks) if list_hooks(item)]
+    dependents = _index_dependent_workloads(inventory) if hooks else {}
     for hook in hooks:
-        dependent = _find_dependent_workload(hook, inventory)
+        dependent = dependents.get(key_of(hook))
         impact = "its clients lose it"
         if dependent:
             impact = f"the pods of {dependent} cannot start without it"
@@ -173,21 +184,24 @@ def early_hook(inventory: Inventory) -> Iterator[Problem]:
         existing["pre-upgrade"] = {
             key_of(item) for item in _list_objects_in_files(inventory.previous)
         }
+    by_key: _Definitions = {}
+    for item in written:
+        by_key.setdefault(key_of(item), []).append(item)
     for hook in written:
         if not list_hooks(hook):
             continue
-        yield from _find_late_objects(hook, written, existing)
+        yield from _find_late_objects(hook, by_key, existing)
         if "pre-upgrade" in list_hooks(hook) and not hook.refusals:
-            yield from _find_new_keys(hook, written, inventory)
+            yield from _find_new_keys(hook, by_key, inventory)
 
 
 def _find_late_objects(
-    hook: Located, written: list[Located], existing: dict[str, set[tuple[str, ...]]]
+    hook: Located, written: _Definitions, existing: dict[str, set[tuple[str, ...]]]
 ) -> Iterator[Problem]:
     """Yield a problem for each object that a hook needs, and that Helm creates after it."""
     for key in dict.fromkeys(_list_dependencies(hook)):
         kind, _, name = key
-        sources = [item for item in written if key_of(item) == key]
+        sources = written.get(key, [])
         for event, existing_keys in existing.items():
             is_lacking = sources and key not in existing_keys and event in list_hooks(hook)
             if is_lacking and all(_comes_later(item, hook, event) for item in sources):
@@ -201,17 +215,15 @@ def _find_late_objects(
                 )
 
 
-def _find_new_keys(
-    hook: Located, written: list[Located], inventory: Inventory
-) -> Iterator[Problem]:
+def _find_new_keys(hook: Located, written: _Definitions, inventory: Inventory) -> Iterator[Problem]:
     """Yield a problem if a pre-upgrade hook needs a key that only the new version has.
 
     Such a hook still sees the ConfigMaps and Secrets of the old version.
     """
-    old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
+    old = _index_objects_in_files(inventory.previous)
     spec = references.find_pod_spec(hook)
     for reference, keys in references.list_required_keys(spec, hook["metadata"]["namespace"]):
-        sources = [item for item in written if key_of(item) == reference]
+        sources = written.get(reference, [])
         if reference not in old:
             continue
         if not all(_comes_later(item, hook, "pre-upgrade") for item in sources):
@@ -260,15 +272,15 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
     """Find what is new or changed in a chart's directory crds, which no upgrade reads."""
     if not inventory.previous:
         return
-    old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
+    old = _index_objects_in_files(inventory.previous)
     for crd in _list_objects_in_files(inventory):
         before = old.get(key_of(crd))
         if not crd.is_never_upgraded or (before and not immutable.differs(before, crd, ("spec",))):
             continue
         kind = immutable.read_field(crd, ("spec", "names", "kind"))
         group = immutable.read_field(crd, ("spec", "group"))
-        instances = [item for item in inventory.unexamined if api_group(item) == group]
-        instances = [item for item in instances if item["kind"] == kind]
+        of_kind = inventory.unexamined_by_kind.get(str(kind), ())
+        instances = [item for item in of_kind if api_group(item) == group]
         change = "changed" if before else "new"
         fails_upgrade = bool(instances) and before is None
         impact = "the program runs without it"
@@ -297,7 +309,7 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
 )
 def new_password(inventory: Inventory) -> Iterator[Problem]:
     """Find values of Secrets that a chart makes up in each upgrade, and that pods need."""
-    old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
+    old = _index_objects_in_files(inventory.previous)
     for secret in _list_objects_in_files(inventory):
         keys = list(secret.random_keys)
         # New certificates and newly salted hashes are harmless, unless the Secret is immutable.
@@ -335,7 +347,7 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
     Under the new name, Helm's `lookup` finds no Secret, so the chart generates another password.
     """
     previous = inventory.previous
-    old = {key_of(workload.item): workload for workload in previous.workloads} if previous else {}
+    old = previous.workloads_by_key if previous else {}
     for workload in inventory.workloads:
         if (
             previous is None
@@ -361,9 +373,7 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
 
 def _read_passwords(workload: Workload, inventory: Inventory) -> dict[str, tuple[Located, str]]:
     """Return by name the environment variables that hold a password, with Secret and value."""
-    secrets = {
-        key_of(item): item for item in _list_objects_in_files(inventory) if item["kind"] == "Secret"
-    }
+    secrets = _index_objects_in_files(inventory)
     passwords = {}
     for container in pods.all_containers(workload.template):
         # Pairs of a variable's name and its Secret reference. With envFrom, the name is '', because
@@ -386,20 +396,38 @@ def _describe_password_harm(secret: Located, keys: list[str], inventory: Invento
     """Return how new values for these keys would do harm; '' if no harm is evident."""
     if secret.get("immutable"):
         return "the Secret is immutable, so the API refuses the upgrade"
-    for workload in inventory.workloads:
-        is_in_namespace = workload.namespace == secret["metadata"]["namespace"]
-        if not is_in_namespace or not _uses_password(workload.template, secret, keys):
+    for workload in _index_config_users(inventory).get(key_of(secret), ()):
+        if not _uses_password(workload.template, secret, keys):
             continue
         if state.find_persistent_data(workload):
             return f"the data of {workload} outlasts the old value"
         if not _restarts_each_time(workload):
             return f"the pods of {workload} keep the old value, and later ones get the new one"
-    for hook in (*_list_objects_in_files(inventory), *_list_objects_in_files(inventory.previous)):
-        runs_once = "install" in list_hooks(hook) and "upgrade" not in list_hooks(hook)
-        uses_secret = runs_once and key_of(secret) in _list_dependencies(hook)
-        if uses_secret and _uses_password(references.find_pod_spec(hook), secret, keys):
+    for hook in _index_install_hooks(inventory).get(key_of(secret), ()):
+        if _uses_password(references.find_pod_spec(hook), secret, keys):
             return f"the hook {hook.name} has set up the old value, and runs in no upgrade"
     return ""
+
+
+@functools.lru_cache(maxsize=1)
+def _index_config_users(inventory: Inventory) -> Mapping[tuple[str, ...], list[Workload]]:
+    """Return the workloads that use a ConfigMap or Secret, by its key."""
+    users: dict[tuple[str, ...], list[Workload]] = {}
+    for workload in inventory.workloads:
+        for kind, name in references.list_uses(workload.template):
+            users.setdefault((kind, workload.namespace, name), []).append(workload)
+    return users
+
+
+@functools.lru_cache(maxsize=1)
+def _index_install_hooks(inventory: Inventory) -> Mapping[tuple[str, ...], list[Located]]:
+    """Return the hooks of both versions that run only once, by the key of each object they need."""
+    hooks: dict[tuple[str, ...], list[Located]] = {}
+    for hook in (*_list_objects_in_files(inventory), *_list_objects_in_files(inventory.previous)):
+        if "install" in list_hooks(hook) and "upgrade" not in list_hooks(hook):
+            for key in _list_dependencies(hook):
+                hooks.setdefault(key, []).append(hook)
+    return hooks
 
 
 def _uses_password(spec: Object, secret: Located, keys: list[str]) -> bool:

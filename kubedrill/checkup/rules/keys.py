@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application import pods, references
 from kubedrill.application.metadata import annotations_of, key_of
-from kubedrill.application.objects import list_hooks
+from kubedrill.application.objects import Located, list_hooks
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.kube.objects import Object
@@ -101,13 +102,27 @@ def _find_writer(config: Object, key: str, inventory: Inventory) -> str:
     name = config["metadata"]["name"]
     if any(map(_FILLED_BY_CONTROLLER.search, annotations_of(config))):
         return "a controller"
-    for item in inventory.unexamined:
-        names_config = item.name == name or repr(name) in str(item.get("spec"))
-        if item["kind"].endswith(_WRITER_SUFFIXES) and names_config:
+    quoted_name = repr(name)
+    for item, own_name, spec in _list_custom_writers(inventory):
+        if own_name == name or quoted_name in spec:
             return f"the {item['kind']} {item.name}"
+    for job, command in _list_job_commands(inventory):
+        if name in command and key in command:
+            return f"the Job {job.name}"
+    return ""
+
+
+@functools.lru_cache(maxsize=1)
+def _list_custom_writers(inventory: Inventory) -> list[tuple[Located, str, str]]:
+    """Return the custom resources that write Secrets or ConfigMaps, each with its name and spec."""
+    writers = [item for item in inventory.unexamined if item["kind"].endswith(_WRITER_SUFFIXES)]
+    return [(item, item.name, str(item.get("spec"))) for item in writers]
+
+
+@functools.lru_cache(maxsize=1)
+def _list_job_commands(inventory: Inventory) -> list[tuple[Located, str]]:
+    commands = []
     for item in (*inventory.others, *inventory.later_hooks):
         for container in pods.find_containers(item) if item["kind"] == "Job" else ():
-            command = f"{container.get('command')} {container.get('args')}"
-            if name in command and key in command:
-                return f"the Job {item.name}"
-    return ""
+            commands.append((item, f"{container.get('command')} {container.get('args')}"))
+    return commands

@@ -56,18 +56,22 @@ def one_zone(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _check_running_nodes(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
+    if not represents_team(workload, inventory):
+        return
     node = _find_common_place(_list_pod_nodes(find_team(workload, inventory)))
-    if not node or not represents_team(workload, inventory):
+    if not node:
         return
     if len(placement.index_nodes(inventory).open_names) > 1:
         yield _report_shared_place(workload, inventory, HOST_LABEL, f"on {node}")
 
 
 def _check_running_zones(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
+    if not represents_team(workload, inventory):
+        return
     zone_by_node = placement.index_nodes(inventory).zone_by_name
     nodes = _list_pod_nodes(find_team(workload, inventory))
     zone = _find_common_place([zone_by_node.get(name) for name in nodes])
-    if not zone or not represents_team(workload, inventory):
+    if not zone:
         return
     zone_count = placement.index_nodes(inventory).count_places(ZONE_LABEL)
     if zone_count > 1:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import functools
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.application import ports
-from kubedrill.application.metadata import key_of, selects_pod
+from kubedrill.application.label_index import LabelIndex
+from kubedrill.application.metadata import key_of
 from kubedrill.application.ports import Port, name_port, protocol_of
-from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.application.workloads import Inventory, Workload, sends_to
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.kube.objects import Object
 
@@ -56,15 +58,25 @@ def _list_ports(service: Object, workload: Workload) -> list[Port]:
 
 def _list_selecting_policies(workload: Workload, inventory: Inventory) -> list[Object]:
     """Return the policies that restrict the traffic to a workload's pods."""
-    selecting = []
+    return list(_index_policies(inventory).get(id(workload), {}).values())
+
+
+@functools.lru_cache(maxsize=2)
+def _index_policies(inventory: Inventory) -> Mapping[int, Mapping[int, Object]]:
+    """Return the policies for ingress by `id`, for each workload of this and the old version."""
+    old_workloads = inventory.previous.workloads if inventory.previous else ()
+    entries = []
+    for workload in (*inventory.workloads, *old_workloads):
+        entries += [(pod, workload) for pod in (workload.serving_pod, *workload.pods)]
+    workloads = LabelIndex(entries)
+    policies: dict[int, dict[int, Object]] = {}
     for policy in inventory.policies:
-        namespace = policy["metadata"]["namespace"]
+        if "Ingress" not in (policy["spec"].get("policyTypes") or ["Ingress"]):
+            continue
         selector = policy["spec"].get("podSelector", {})
-        is_for_ingress = "Ingress" in (policy["spec"].get("policyTypes") or ["Ingress"])
-        pods = (workload.serving_pod, *workload.pods)
-        if is_for_ingress and any(selects_pod(namespace, selector, pod) for pod in pods):
-            selecting.append(policy)
-    return selecting
+        for workload in workloads.select(policy["metadata"]["namespace"], selector):
+            policies.setdefault(id(workload), {})[id(policy)] = policy
+    return policies
 
 
 def _find_number(port: Port) -> int:
@@ -124,7 +136,7 @@ def _has_open_port(candidates: Sequence[Port], policies: Sequence[Object]) -> bo
 def _describe_doubt(
     port: Port, workload: Workload, policies: Sequence[Object], inventory: Inventory
 ) -> str:
-    has_custom_policies = any("NetworkPolicy" in item["kind"] for item in inventory.unexamined)
+    has_custom_policies = any("NetworkPolicy" in kind for kind in inventory.unexamined_by_kind)
     if has_custom_policies or not inventory.is_from_files:
         return "a policy of the network plugin's own kind opens it"
     if not any(policy["spec"].get("ingress") for policy in policies):
@@ -138,17 +150,17 @@ def _check_old_pods(
     service: Object, workload: Workload, inventory: Inventory, previous: Inventory
 ) -> Iterator[Problem]:
     """Yield the ports that the new policies open for the new pods, and close for the old ones."""
-    for old in previous.workload_index.selected_by(service):
-        if key_of(old.item) != key_of(workload.item):
-            continue
-        already_closed = _list_closed_ports(service, old, previous)
-        for port in _list_closed_ports(service, old, inventory):
-            if port.container and port not in already_closed:
-                problem = _report_closed_port(port, old, inventory)
-                yield replace(
-                    problem,
-                    summary=f"for the old pods, {problem.summary}",
-                    impact="requests to old pods fail until the last one has ended",
-                    advice="keep the old port open for one release",
-                    old_field=(old.item, ("spec", "template")),
-                )
+    old = previous.workloads_by_key.get(key_of(workload.item))
+    if old is None or not sends_to(service, old.serving_pod):
+        return
+    already_closed = _list_closed_ports(service, old, previous)
+    for port in _list_closed_ports(service, old, inventory):
+        if port.container and port not in already_closed:
+            problem = _report_closed_port(port, old, inventory)
+            yield replace(
+                problem,
+                summary=f"for the old pods, {problem.summary}",
+                impact="requests to old pods fail until the last one has ended",
+                advice="keep the old port open for one release",
+                old_field=(old.item, ("spec", "template")),
+            )

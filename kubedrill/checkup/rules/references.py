@@ -54,7 +54,8 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
     service = inventory.by_key.get(key)
     if service is None:
         return _report_missing_object(route, key, backend.field, impact, inventory)
-    if inventory.is_from_files and not routes.is_granted(route, backend, inventory.unexamined):
+    grants = inventory.unexamined_by_kind.get("ReferenceGrant", ())
+    if inventory.is_from_files and not routes.is_granted(route, backend, grants):
         summary = f"these files have no ReferenceGrant that lets it use {namespaced_name(service)}"
         advice = f"add one to the namespace {backend.namespace}"
         return Problem(

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import re
 from collections.abc import Iterator, Mapping
 
 from kubedrill.application import references, routes
 from kubedrill.application.api_server import schemas
+from kubedrill.application.label_index import LabelIndex
 from kubedrill.application.metadata import annotations_of, key_of, labels_of, namespaced_name
 from kubedrill.application.objects import FieldPath, Located, find_differences, format_field_path
 from kubedrill.application.ports import Port, name_port, protocol_of
 from kubedrill.application.releases import exports
-from kubedrill.application.workloads import Inventory, Workload, sends_to
+from kubedrill.application.workloads import Inventory, Workload, index_workloads
 from kubedrill.checkup import immutable
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.checkup.findings import Disruption
@@ -24,6 +26,7 @@ _STILL_CALLED = "old pods or other clients still call it"
 _REPLICAS_PATH = ("spec", "replicas")
 
 
+@functools.lru_cache(maxsize=3)  # the new version, the old one, and None
 def _index_persistent(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
     """Return the objects that persist between releases, by key: no hooks or generated names."""
     if inventory is None:
@@ -58,6 +61,7 @@ def _list_removed(inventory: Inventory) -> list[Located]:
     return removed
 
 
+@functools.lru_cache(maxsize=1)
 def _unknown_if_pruned(inventory: Inventory) -> str:
     """Return the `unknown_whether` of a problem that arises only if a removed object is deleted.
 
@@ -68,8 +72,7 @@ def _unknown_if_pruned(inventory: Inventory) -> str:
 
 
 def _pair_workloads(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]:
-    previous = inventory.previous.workloads if inventory.previous else ()
-    old = {key_of(workload.item): workload for workload in previous}
+    old = inventory.previous.workloads_by_key if inventory.previous else {}
     for new in inventory.workloads:
         if key_of(new.item) in old:
             yield old[key_of(new.item)], new
@@ -173,7 +176,11 @@ def _may_be_secret(path: FieldPath) -> bool:
 def lost_data(inventory: Inventory) -> Iterator[Problem]:
     """Find claims, StatefulSets, CRDs and namespaces that the new version removes or renames."""
     old_keys = _index_persistent(inventory.previous).keys()
-    added = [item for key, item in _index_persistent(inventory).items() if key not in old_keys]
+    # The added objects, by their kind and namespace.
+    added: dict[tuple[str, ...], list[Located]] = {}
+    for key, item in _index_persistent(inventory).items():
+        if key not in old_keys:
+            added.setdefault(key[:2], []).append(item)
     used: set[tuple[str, ...]] = set()
     for workload in inventory.workloads:
         used.update(references.list_required(workload.template, workload.namespace))
@@ -189,18 +196,15 @@ def lost_data(inventory: Inventory) -> Iterator[Problem]:
             advice = "first release it with the annotation helm.sh/resource-policy: keep"
             yield Problem(moved, summary, fate, advice=advice, old_field=(old, ()))
             continue
-        yield _report_removal(old, added, fate, unknown)
+        yield _report_removal(old, added.get(key_of(old)[:2], []), fate, unknown)
 
 
-def _report_removal(old: Located, added: list[Located], fate: str, unknown: str) -> Problem:
-    """Return the problem that an object with data is renamed or removed."""
-    # The added objects of the same kind and namespace. A single one is probably a rename.
-    old_kind, old_namespace, _ = key_of(old)
-    successors = []
-    for item in added:
-        kind, namespace, _ = key_of(item)
-        if (kind, namespace) == (old_kind, old_namespace):
-            successors.append(item)
+def _report_removal(old: Located, successors: list[Located], fate: str, unknown: str) -> Problem:
+    """Return the problem that an object with data is renamed or removed.
+
+    Args:
+        successors: the added objects of its kind and namespace. A single one is probably a rename.
+    """
     if len(successors) == 1 and old["kind"] != "CustomResourceDefinition":
         return Problem(
             successors[0],
@@ -255,16 +259,17 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
     if previous is None:
         return
     # The old versions of the workloads that the new version still has.
-    staying = [old for old, _ in _pair_workloads(inventory) if old.replicas]
+    staying = index_workloads(old for old, _ in _pair_workloads(inventory) if old.replicas)
+    old_pods = index_workloads(previous.serving)
     for old, new in _pair_objects(inventory):
         serving = _list_serving(old, previous) if new["kind"] == "Service" else []
         if serving:
             yield from _find_service_changes(old, new, serving, staying, inventory)
         elif new["kind"] in routes.KINDS:
-            yield from _find_route_changes(old, new, inventory, previous)
+            yield from _find_route_changes(old, new, inventory, old_pods)
     for old in _list_removed(inventory):
         if old["kind"] == "Service" and _list_serving(old, previous):
-            has_pods = any(sends_to(old, workload.serving_pod) for workload in staying)
+            has_pods = bool(staying.selected_by(old))
             remark = ", but still has its pods" if has_pods else ""
             yield Problem(
                 old,
@@ -291,7 +296,7 @@ def _find_service_changes(
     old: Located,
     new: Located,
     serving: list[Workload],
-    staying: list[Workload],
+    staying: LabelIndex[Workload],
     inventory: Inventory,
 ) -> Iterator[Problem]:
     """Yield the problems of a Service that both versions have.
@@ -304,8 +309,8 @@ def _find_service_changes(
     selector = ("spec", "selector")
     if not new["spec"].get("selector"):
         return
-    still_selected = [workload for workload in staying if sends_to(new, workload.serving_pod)]
-    if not still_selected and not any(sends_to(old, workload.serving_pod) for workload in staying):
+    still_selected = staying.selected_by(new)
+    if not still_selected and not staying.selected_by(old):
         yield Problem(
             new,
             summary=f"its {serving[0].kind} {serving[0].name} is removed or renamed",
@@ -383,7 +388,7 @@ def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -
 
 
 def _find_route_changes(
-    old: Located, new: Located, inventory: Inventory, previous: Inventory
+    old: Located, new: Located, inventory: Inventory, old_pods: LabelIndex[Workload]
 ) -> Iterator[Problem]:
     """Yield a problem for each path that moves to a Service which has only new pods."""
     old_backends = {
@@ -400,8 +405,7 @@ def _find_route_changes(
         if (before.namespace, before.name) == (backend.namespace, backend.name):
             continue
         url = f"{route_rule.host}{route_rule.path}"
-        has_old_pods = any(sends_to(service, workload.serving_pod) for workload in previous.serving)
-        if inventory.list_backends(service) and not has_old_pods:
+        if inventory.list_backends(service) and not old_pods.selected_by(service):
             reported.add(backend)
             yield Problem(
                 new,
@@ -484,11 +488,20 @@ def lost_config(inventory: Inventory) -> Iterator[Problem]:
 
 def _may_create(inventory: Inventory, name: str) -> bool:
     """Return whether a Job or a custom resource mentions `name`, and so may create that object."""
-    items = (*inventory.everything, *inventory.later_hooks)
-    creators = [item for item in items if item["kind"] == "Job" or not schemas.is_built_in(item)]
-    return any(
-        name in str(item.get("spec")) or item["metadata"]["name"] == name for item in creators
-    )
+    names, specs = _describe_creators(inventory)
+    return name in names or name in specs
+
+
+@functools.lru_cache(maxsize=1)
+def _describe_creators(inventory: Inventory) -> tuple[set[str], str]:
+    """Return the names of all Jobs and custom resources, and their specs as one text."""
+    creators = []
+    for item in (*inventory.everything, *inventory.later_hooks):
+        is_derived = isinstance(item, Located) and item.is_derived  # it has no apiVersion
+        if not is_derived and (item["kind"] == "Job" or not schemas.is_built_in(item)):
+            creators.append(item)
+    names = {item["metadata"]["name"] for item in creators}
+    return names, "\n".join(str(item.get("spec")) for item in creators)
 
 
 @rule(

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import difflib
+import functools
 import re
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from kubedrill.application import pods, ports, settings
 from kubedrill.application.label_index import selector_of
@@ -104,26 +106,46 @@ def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
     # If all labels but one match, the program may set that label at run time, as a database does
     # for its primary. A similar label in the template suggests a typo instead.
     for key in selector:
-        other_labels = {name: value for name, value in selector.items() if name != key}
         if key in (_POD_NAME_LABEL, _POD_INDEX_LABEL):
             continue
-        workloads = _select_workloads(other_labels, service["metadata"]["namespace"], inventory)
-        if any(_has_label_like(workload, key, selector) for workload in workloads):
-            continue
-        for workload in workloads:
-            if other_labels or settings.may_label_pods(workload, inventory):
-                return f"the program of {workload.name} may set the label {key} itself"
+        other_labels = tuple((name, value) for name, value in selector.items() if name != key)
+        nearly = _find_near_matches(other_labels, service["metadata"]["namespace"], inventory)
+        with_value = nearly.keys_by_value.get(selector[key], set()) - selector.keys()
+        has_label_like = key in nearly.keys or difflib.get_close_matches(key, with_value)
+        if nearly.labeller and not has_label_like:
+            return f"the program of {nearly.labeller.name} may set the label {key} itself"
     if inventory.operator_resources:
         return "an operator may create them for one of the custom objects"
     return ""
 
 
-def _has_label_like(workload: Workload, key: str, selector: Object) -> bool:
-    """Return whether a workload's pods have the label `key`, or its value under a similar key."""
-    labels = labels_of(workload.new_pod)
-    unselected = labels.keys() - selector.keys()
-    with_value = [name for name in unselected if labels[name] == selector[key]]
-    return key in labels or bool(difflib.get_close_matches(key, with_value))
+class _NearMatches(NamedTuple):
+    """The labels of the workloads that match all but one label of a selector.
+
+    Args:
+        labeller: the first of these workloads whose program may label its own pods.
+    """
+
+    keys: set[str]
+    keys_by_value: dict[str, set[str]]
+    labeller: Workload | None
+
+
+# Cached, because for each selector with one label, these are all workloads of the namespace.
+@functools.lru_cache(maxsize=32)
+def _find_near_matches(
+    labels: tuple[tuple[str, str], ...], namespace: str, inventory: Inventory
+) -> _NearMatches:
+    keys = set()
+    keys_by_value: dict[str, set[str]] = {}
+    labeller = None
+    for workload in _select_workloads(dict(labels), namespace, inventory):
+        for key, value in labels_of(workload.new_pod).items():
+            keys.add(key)
+            keys_by_value.setdefault(value, set()).add(key)
+        if labeller is None and (labels or settings.may_label_pods(workload, inventory)):
+            labeller = workload
+    return _NearMatches(keys, keys_by_value, labeller)
 
 
 def _find_unknown_port_names(service: Object, workloads: Sequence[Workload]) -> Iterator[Problem]:

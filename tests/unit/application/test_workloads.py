@@ -121,7 +121,6 @@ def test_budgets_are_split_by_whether_they_cover_the_pods() -> None:
     other = budget({"selector": {"matchLabels": {"app": "db"}}}, name="db")
     cart = first_workload(deployment(), other, BUDGET)
     assert [budget.item for budget in cart.budgets] == [BUDGET]
-    assert other in [budget.item for budget in cart.all_budgets]
 
 
 def test_a_selector_may_cover_the_pods_of_another_workload() -> None:
