@@ -24,13 +24,11 @@ from kubedrill.api import (
     workload,
 )
 
-# The time until a silent node is NotReady. Kubernetes' default would make the drill longer.
-GRACE_SECONDS = 20
-
 
 @scenario(
     workers=2,
-    extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}},
+    # The time until a silent node is NotReady. Kubernetes' default would make the drill longer.
+    extraArgs={"controllerManager": {"node-monitor-grace-period": "20s"}},
     prefers=["extraArgs"],
 )
 def database_node(lab: Lab, *, volume: bool = True) -> None:

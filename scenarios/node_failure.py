@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from kubedrill.api import (
-    NODE_GRACE,
     NODE_PORT_PROBE,
     POD_SERVICE_PROBE,
     CheckResult,
@@ -30,16 +29,18 @@ from kubedrill.api import (
     workload,
 )
 
-# Both values are shorter than Kubernetes' defaults, to shorten the drill: the time until a silent
-# node is NotReady, and the time for which the drill's pods tolerate that.
-GRACE_SECONDS = 20
+# The time for which the drill's pods tolerate a NotReady node. Like the time until a silent node is
+# NotReady, it is shorter than Kubernetes' default, to shorten the drill.
 TOLERATION_SECONDS = 5
-# Flags for the controller manager, if a new cluster is created for the drill.
-SHORT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
-DEFAULT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
 
 
-@scenario(workers=2, pod_nodes=2, shared=True, extraArgs=SHORT_GRACE_FLAGS, prefers=["extraArgs"])
+@scenario(
+    workers=2,
+    pod_nodes=2,
+    shared=True,
+    extraArgs={"controllerManager": {"node-monitor-grace-period": "20s"}},
+    prefers=["extraArgs"],
+)
 def node_failure(lab: Lab) -> None:
     """Kill a node; its pods must be replaced on another node in the time that the
     settings predict.
@@ -50,7 +51,13 @@ def node_failure(lab: Lab) -> None:
     run(lab, tolerate=TOLERATION_SECONDS)
 
 
-@scenario(workers=2, pod_nodes=2, slow=True, extraArgs=DEFAULT_GRACE_FLAGS, prefers=["extraArgs"])
+@scenario(
+    workers=2,
+    pod_nodes=2,
+    slow=True,
+    extraArgs={"controllerManager": {"node-monitor-grace-period": "50s"}},
+    prefers=["extraArgs"],
+)
 def node_failure_default(lab: Lab) -> None:
     """Kill a node of a cluster with Kubernetes' defaults:
     replacing its pods takes about six minutes.

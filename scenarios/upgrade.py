@@ -41,7 +41,7 @@ from kubedrill.api import (
 )
 
 
-@scenario(control_planes=1, workers=1, kubernetes=versions.PREVIOUS, reuse=False)
+@scenario(control_planes=1, workers=1, kubernetes="previous", reuse=False)
 def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     """Upgrade all nodes to the next Kubernetes version, interrupted half-way and resumed:
     no failed request.

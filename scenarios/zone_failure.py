@@ -32,15 +32,12 @@ from kubedrill.api import (
     workload,
 )
 
-# The time until a silent node is NotReady. Kubernetes' default would make the drill longer.
-GRACE_SECONDS = 20
-SHORT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
-
 
 @scenario(
     workers=3,
     zones=3,
-    extraArgs=SHORT_GRACE_FLAGS,
+    # The time until a silent node is NotReady. Kubernetes' default would make the drill longer.
+    extraArgs={"controllerManager": {"node-monitor-grace-period": "20s"}},
     prefers=["extraArgs", "zones", "workers"],
     kernel=["nft_rt"],
 )

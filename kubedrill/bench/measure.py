@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from kubedrill.bench import application, idle_drill, images
+from kubedrill.bench import application, idle_drill, images, without_cluster
 from kubedrill.bench.figures import (
     Figure,
     Reading,
@@ -56,7 +56,7 @@ SIZES = {
     images.GROUP: ClusterSize(control_planes=1, workers=3),
 }
 # These groups take long, and are measured only if --only names them.
-SLOW_GROUPS = ("many", "hollow", "idle", images.GROUP)
+SLOW_GROUPS = ("many", "hollow", "idle", images.GROUP, without_cluster.GROUP)
 DEFAULT_GROUPS = (
     "tasks",
     *(size for size in SIZES if size not in SLOW_GROUPS),
@@ -118,6 +118,7 @@ def measure_group(
         return idle_drill.measure_overhead(commands, runs, left_out)
     measure_by_group = {
         "tasks": _measure_quick_commands,
+        without_cluster.GROUP: without_cluster.measure,
         "scale": _measure_further_workers,
         "nodes": _measure_adding_and_removing,
         "restart": _measure_restarts,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -42,16 +42,18 @@ class UserCommands:
     console: Console
     kubeconfig: Path
 
-    def run(self, *words: str) -> None:
-        env = {"KUBECONFIG": str(self.kubeconfig)}
+    def run(
+        self, *words: str, env: Mapping[str, str] | None = None, statuses: Collection[int] = (0,)
+    ) -> None:
+        """Run a command with further variables, and raise unless it ends with one of `statuses`."""
         result = shell.run(
             build_argv(*words),
-            env=env,
+            env={"KUBECONFIG": str(self.kubeconfig), **(env or {})},
             cwd=paths.repository(),
             check=False,
             timeout=_TIMEOUT_SECONDS,
         )
-        if result.status != 0:
+        if result.status not in statuses:
             raise KubedrillError(
                 f"`kubedrill {' '.join(words)}` failed (exit status {result.status})",
                 evidence=result.output.splitlines(),

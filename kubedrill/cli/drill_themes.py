@@ -4,6 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+# The events of `rehearse`, for its help and completion. Importing them would take 0.7 s.
+EVENT_NAMES = (
+    "release",
+    "rollback",
+    "rollout",
+    "drain",
+    "node-failure",
+    "zone-failure",
+    "dependency",
+    "webhook-failure",
+)
 # The drills that a newcomer should run, in this order.
 DRILLS_FOR_NEWCOMERS = ("drain", "node-failure", "ha-failover", "selfhosting")
 # Maps each theme to its drills, and each drill to the seconds that one passed run took.

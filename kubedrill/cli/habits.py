@@ -316,8 +316,6 @@ def build_unknown_flag_error(flag: str, command: str, flags: Collection[str]) ->
         advice = ["it needs none for input or a terminal. For a shell: kubedrill shell NODE"]
     if command == "scenario" and flag in ("--limit", "--tags", "--inventory", "--extra-vars"):
         advice = [f'to pass it to a playbook, write: --arguments="{flag} VALUE"']
-    if flag == "--dry-run":
-        return build_refusal("--dry-run takes no value", "write it alone: --dry-run")
     if guesses == ["--json"] and flag in _OUR_FLAG_BY_FOREIGN_FLAG:
         return build_refusal(f"{command} prints only text and JSON", "did you mean: --json")
     return build_refusal(

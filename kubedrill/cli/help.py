@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import shutil
 import textwrap
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from invoke.parser.argument import Argument
@@ -13,7 +13,7 @@ from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
 from kubedrill.cli.declaration import HelpGroup
-from kubedrill.cli.task import CommandTask, TakesCommand
+from kubedrill.cli.task import CommandTask
 from kubedrill.results import outcomes
 from kubedrill.terminal.hints import CLUSTER_VARIABLE
 
@@ -80,7 +80,7 @@ def describe_usage(name: str, task: CommandTask, arguments: Sequence[Argument]) 
         if argument.name == task.word:
             dots = "..." if argument.kind is list else ""
             words.append(f"[{task.word.upper()}{dots}]")
-    if isinstance(task, TakesCommand):  # as in `exec`, flags must precede the node's command
+    if task.takes_shell_command:  # as in `exec`, flags must precede the node's command
         return " ".join(["kubedrill", name, "[FLAGS]", *words])
     return " ".join(["kubedrill", name, *words, "[FLAGS]"])
 
@@ -156,9 +156,7 @@ def _is_required_positional(argument: Argument) -> bool:
 
 def _explain(argument: Argument) -> str:
     """Return the help of a flag, with its default."""
-    # A help text that needs a slow import is declared as a function.
-    declared: str | Callable[[], str] = argument.help or ""
-    text = declared if isinstance(declared, str) else declared()
+    text = argument.help or ""
     # A repeatable flag without a default has the class `inspect.Parameter.empty` as its default.
     has_default = argument.default and not isinstance(argument.default, type)
     if has_default and argument.kind is not bool and "default" not in text:

@@ -12,10 +12,8 @@ import sys
 from invoke.exceptions import Exit, ParseError
 from invoke.program import Program
 
-from kubedrill.cli import habits, invoke_flags
+from kubedrill.cli import arguments, habits, invoke_flags
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.arguments import convert_positionals_to_flags
-from kubedrill.cli.empty_values import require_no_empty_values
 from kubedrill.cli.exit_status import handle_errors
 from kubedrill.cli.invoke_flags import RefusedLine
 from kubedrill.errors import InvalidSpec
@@ -39,14 +37,11 @@ def _parse_and_check(self: Program) -> None:
     typed = _read_typed_words(self)
     typed = _handle_version_and_help(self, typed)
     typed = habits.translate(typed, lambda line: _is_valid_line(self, line))
-    _require_known_help_topic(self)
 
     try:
-        self.core.unparsed = convert_positionals_to_flags(
-            typed, self.collection, self.initial_context
-        )
+        line = arguments.rewrite(typed, self.collection)
+        self.core.unparsed = line.words
         _original_parse_tasks(self)
-        require_no_empty_values(self)
     except ParseError as error:
         # With --json, even a parse error must be printed as a JSON document.
         if "--json" in typed:
@@ -56,15 +51,12 @@ def _parse_and_check(self: Program) -> None:
             document.print_refusal(typed, reason)
         raise
 
-    if self.tasks and not self.args.help.value:
+    for name in line.switches:
+        self.args[name].value = True
+    if line.help_topic:
+        self.args.help.value = line.help_topic
+    if self.tasks:
         invoke_flags.check(self)
-
-
-def _require_known_help_topic(program: Program) -> None:
-    """Raise the error for an unknown command if the line is `--help WORD` with such a word."""
-    topic = program.args.help.value
-    if isinstance(topic, str) and topic not in program.collection:
-        raise habits.build_unknown_command_error(topic, list(program.collection.task_names))
 
 
 def _accept_leading_dry_run(program: Program) -> None:
@@ -94,7 +86,7 @@ def _read_typed_words(program: Program) -> list[str]:
 def _is_valid_line(program: Program, line: list[str]) -> bool:
     """Return whether a line has only known commands and flags, and all required words."""
     try:
-        convert_positionals_to_flags(line, program.collection, program.initial_context)
+        arguments.rewrite(line, program.collection)
     except ParseError:
         return False
     return True
@@ -142,7 +134,10 @@ def _show_requested_help(program: Program) -> None:
     if topic is True or is_empty_line:
         _print(help_texts.format_overview(program.collection.tasks))
         raise Exit
-    if isinstance(topic, str) and topic in program.collection:
+    if topic:
+        if topic not in program.collection:
+            error = habits.build_unknown_command_error(topic, list(program.collection.task_names))
+            raise Exit(str(error), code=outcomes.EXIT_STATUS[outcomes.ERROR])
         task = program.collection[topic]
         _print(help_texts.describe_command(topic, task, task.get_arguments()))
         raise Exit

@@ -1,6 +1,6 @@
-"""Check the core flags of a parsed line: each must work as documented, be rejected, or warn.
+"""Check a parsed line for what Invoke accepts, but users would mean otherwise.
 
-Invoke accepts them with every command, although many make no sense for kubedrill's.
+Invoke applies its own flags to every command, and takes each word that names a command for one.
 """
 
 from __future__ import annotations
@@ -10,13 +10,12 @@ from pathlib import Path
 
 from invoke.config import Config
 from invoke.exceptions import Exit, ParseError
-from invoke.parser.context import to_flag
 from invoke.program import Program
 from invoke.util import enable_logging
 
 from kubedrill.cli import default_cluster
 from kubedrill.cli.declaration import DefaultCluster
-from kubedrill.cli.task import CommandTask, MayNameCluster
+from kubedrill.cli.task import CommandTask
 from kubedrill.errors import InvalidSpec
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
@@ -28,15 +27,6 @@ _ADVICE_BY_INEFFECTIVE_FLAG = {
     "pty": "",
     "warn-only": "; to ignore a failure, append `|| true`",
 }
-# These flags are rejected after a command, where they would consume an argument that was meant for
-# the command: `down -c shop` would remove the default cluster instead of `shop`.
-_ONLY_BEFORE_COMMAND = (
-    "collection",
-    "search-root",
-    "list-format",
-    "hide",
-    "print-completion-script",
-)
 
 
 class RefusedLine(ParseError):
@@ -54,14 +44,15 @@ def check(program: Program) -> None:
         Exit: the line asks for the version, which is printed.
         ParseError: the line would not do what it seems to say.
     """
-    flags_after_command = program.core_via_tasks.args
-    if flags_after_command["version"].value:
+    if program.args.version.value:
         program.print_version()
         raise Exit
-    _require_no_misplaced_flag(program)
+    for name, flag in program.args.items():
+        if flag.got_value and isinstance(flag.value, str) and not flag.value.strip():
+            raise build_refusal(f"--{name} is empty", "give it a value, or leave it out")
     _require_valid_config_flag(program)
     _require_no_cluster_as_command(program)
-    if flags_after_command["debug"].value:
+    if program.args.debug.value:
         enable_logging()
     _warn_of_ineffective_flags(program)
     # Keep Invoke from prompting for a password that nothing would use.
@@ -86,19 +77,6 @@ def _warn_of_ineffective_flags(program: Program) -> None:
             from kubedrill.terminal.console import note
 
             note(f"Invoke's flag --{name} has no effect on kubedrill's commands{advice}")
-
-
-def _require_no_misplaced_flag(program: Program) -> None:
-    if program.args["list"].value:  # no command will run
-        return
-    flags_after_command = program.core_via_tasks.args
-    for name in _ONLY_BEFORE_COMMAND:
-        if name in flags_after_command and flags_after_command[name].got_value:
-            spellings = ", ".join(to_flag(alias) for alias in flags_after_command[name].names)
-            raise build_refusal(
-                f"{spellings} is a flag of Invoke, and belongs before the command",
-                "name a cluster: --name NAME",
-            )
 
 
 def build_refusal(problem: str, *todo: str) -> ParseError:
@@ -150,7 +128,4 @@ def _may_be_followed_by_cluster(task: CommandTask) -> bool:
         return False
     # True for commands that take the cluster as a positional argument, and for those that delete
     # data (NAMED), where a misunderstanding is costly.
-    return (
-        isinstance(task, MayNameCluster)
-        or task.declaration.cluster.otherwise is DefaultCluster.NAMED
-    )
+    return task.word == "name" or task.declaration.cluster.otherwise is DefaultCluster.NAMED

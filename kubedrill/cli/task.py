@@ -1,4 +1,4 @@
-"""The decorator `task`, which declares a command, and the classes of commands."""
+"""The decorator `task`, which declares a command, and the class of commands."""
 
 from __future__ import annotations
 
@@ -47,12 +47,17 @@ ANY_CLUSTER_PLACEHOLDERS = {"kubeconfig": "FILE", "pull_secret": "NAME"}
 class CommandTask(Task):  # type: ignore[type-arg]
     """A kubedrill command. It obeys Invoke's `--dry` and `--echo`, and reserves `-h` for help."""
 
-    # The parameter that may also be given as an optional positional argument; '' for none.
-    word = ""
-
-    def __init__(self, *args: Any, declaration: Declaration, **options: Any) -> None:
+    def __init__(
+        self, *args: Any, declaration: Declaration, word: str = "", **options: Any
+    ) -> None:
         super().__init__(*args, **options)
         self.declaration = declaration
+        self.word = word
+
+    @property
+    def takes_shell_command(self) -> bool:
+        """Whether the rest of the line is a command for a node, as in `docker exec`."""
+        return "command" in self.positional
 
     @property
     def typed_name(self) -> str:
@@ -124,58 +129,16 @@ def _select_given_flags(call: inspect.BoundArguments) -> dict[str, object]:
     return given_flags
 
 
-class MustName(CommandTask):
-    """Task with required positional arguments, such as the name of a node."""
-
-
-class MayName(CommandTask):
-    """Task with an optional positional argument for the parameter `word`. Invoke has none."""
-
-
-class MayNameCluster(MayName):
-    """Task whose cluster may be named without `--name`, unless the name is also that of a task."""
-
-    word = "name"
-
-
-class MayNameNode(MayName):
-    """Task for one node, or for all nodes."""
-
-    word = "node"
-
-
-class MayNameLesson(MayName):
-    """Task for one lesson, or for the list of all lessons."""
-
-    word = "lesson"
-
-
-class MayNameCheckpoint(MayName):
-    """Task for one checkpoint, or for the list of checkpoints."""
-
-    word = "checkpoint"
-
-
-class DrillNames(MayName):
-    """Task that takes any number of drill names."""
-
-    word = "drill"
-
-
-class TakesCommand(MustName):
-    """Task whose last argument is a shell command: the rest of the line, as in `docker exec`."""
-
-
 def task(
     *,
     group: HelpGroup,
     rank: int,
     cluster: DefaultCluster | ByFlag[DefaultCluster],
     effect: str | ByFlag[str],
-    help: Mapping[str, str | Callable[[], str]],
+    help: Mapping[str, str],
     values: Mapping[str, str] | None = None,
     sections: Mapping[str, Sequence[str]] | None = None,
-    klass: type[CommandTask] = CommandTask,
+    word: str = "",
     gives_verdict: bool = False,
     command_may_follow: bool = False,
     iterable: Sequence[str] = (),
@@ -195,11 +158,12 @@ def task(
         effect: the words that complete 'this would ...' for `--dry`, or READS_ONLY. They may
             contain `{cluster}` and the name of a flag in braces. The function must call
             `dry_run.stop_before_change`.
-        help: a text for each flag, or a function that returns one if that needs a slow import.
+        help: a text for each flag.
         values: the placeholder for each flag's value, such as FILE. The default is the flag's name
             in capitals.
         sections: headings for a long help, each with its flags. Every flag must be in one.
-        klass: the class of the task, which determines its positional arguments.
+        word: the flag whose value may also stand alone, as an optional positional argument. A
+            parameter without a default is a required one.
         gives_verdict: the command ends with a status of `outcomes.EXIT_STATUS`, also after errors.
         command_may_follow: read `up test` as two commands even if a cluster is named `test`.
             Otherwise such a line is rejected if the command deletes data, or takes its cluster as a
@@ -223,9 +187,10 @@ def task(
     )
 
     def declare(body: Callable[..., int | None]) -> CommandTask:
-        command = klass(
+        command = CommandTask(
             handle_errors(body, gives_verdict=gives_verdict),
             declaration=declaration,
+            word=word,
             name=name,
             help=dict(help),
             iterable=iterable,
@@ -268,7 +233,7 @@ def _find_unknown_parameters(
         "iterable": command.iterable,
         "optional": command.optional,
         "may_be_empty": declaration.may_be_empty,
-        "klass": [command.word] if command.word else [],
+        "word": [command.word] if command.word else [],
     }
     for option, names in names_by_option.items():
         for name in names:

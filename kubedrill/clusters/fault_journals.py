@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.config.spec import valid_name
+from kubedrill.config.value_types import valid_name
 from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
 from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import Owner

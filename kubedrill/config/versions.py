@@ -13,6 +13,7 @@ A version is written in one of these forms:
 from __future__ import annotations
 
 import datetime
+import os
 import re
 from pathlib import Path
 
@@ -55,7 +56,8 @@ def components_dir() -> Path:
 
 def kubernetes_minors() -> tuple[str, ...]:
     """Return the available Kubernetes minor versions, oldest first: ('1.36', '1.37')."""
-    minors = [path.name.removeprefix(PREFIX) for path in components_dir().glob(f"{PREFIX}*")]
+    names = os.listdir(components_dir())  # noqa: PTH208 (ten times as fast as Path.glob)
+    minors = [name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX)]
     return tuple(sorted(minors, key=number))
 
 

@@ -17,7 +17,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
 from kubedrill import faults
-from kubedrill.config.spec import did_you_mean
+from kubedrill.config.value_types import did_you_mean
 from kubedrill.course import curriculum
 from kubedrill.course.syllabus import LANGUAGES
 from kubedrill.errors import InvalidSpec
@@ -87,6 +87,12 @@ class LabCheck(_Strict):
     labels: Mapping[str, str] = {}
     stays: float = 0
     part: bool = False
+
+
+# The additional check of labs that must be solved without downtime.
+NO_DOWNTIME_CHECK = LabCheck(
+    says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"}
+)
 
 
 class Cheat(_Strict):

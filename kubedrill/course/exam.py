@@ -24,9 +24,9 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, curriculum, practice, questions
+from kubedrill.course import catalogue, curriculum, practice, questions, study
 from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
-from kubedrill.course.practice import LabProgress
+from kubedrill.course.study import LabProgress
 from kubedrill.results.run import Gap
 from kubedrill.system import parallel, paths
 from kubedrill.system.wait import CheckResult
@@ -218,11 +218,11 @@ def load_open_exam(cluster: str) -> Exam | None:
     An exam is also open between two tasks, while the clock is stopped. It is not open while it is
     first being prepared, or while a finished exam is being undone.
     """
-    progress = practice.load_progress(cluster)
+    progress = study.load_progress(cluster)
     file = practice.locate_exam_file(cluster)
     if progress is None or progress.lab != OPEN_LAB_NAME or not file.exists():
         return None
-    exam = Exam(**_migrate(practice.read_state(file)))
+    exam = Exam(**_migrate(study.read_state(file)))
     if progress.is_clock_running:
         return exam
     is_between_tasks = exam.has_grades and not exam.has_ended
@@ -255,7 +255,7 @@ def hand_in(cluster: Cluster, exam: Exam, progress: LabProgress) -> Exam:
     else:
         # Stop the clock before the grades are saved. Otherwise, after a crash in
         # between, the next task could be graded before the learner has seen it.
-        practice.save_progress(name, LabProgress.with_stopped_clock(OPEN_LAB_NAME))
+        study.save_progress(name, LabProgress.with_stopped_clock(OPEN_LAB_NAME))
     _save_state(name, exam)
     return exam
 

@@ -152,7 +152,7 @@ def _translate_checks(lab: str, cluster: str, language: str) -> dict[str, str]:
     A result stores only English texts. If an older release saved it, some may be missing here.
     """
     translations = {}
-    for check in (*catalogue.find_lab(lab).checks, practice.NO_DOWNTIME_CHECK, regressions.CHECK):
+    for check in (*catalogue.find_lab(lab).checks, catalogue.NO_DOWNTIME_CHECK, regressions.CHECK):
         english = expand_node_names(check.says["en"], cluster)
         translations[english] = expand_node_names(check.says[language], cluster)
     return translations

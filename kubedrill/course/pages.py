@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
-from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
-from kubedrill.course.practice import NO_DOWNTIME_CHECK
-from kubedrill.results.run import Gap
-from kubedrill.system.wait import CheckResult
+from kubedrill.course.catalogue import NO_DOWNTIME_CHECK, CourseLab, LabCheck, expand_node_names
 from kubedrill.terminal.console import several
 from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import width_of
+
+if TYPE_CHECKING:
+    from kubedrill.results.run import Gap
+    from kubedrill.system.wait import CheckResult
 
 # Matches the position after an English or a Chinese full stop.
 _AFTER_FULL_STOP = re.compile(r"(?<=[.。])")

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import secrets
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
@@ -18,8 +16,9 @@ from kubedrill.clusters.health import node_age, status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import questions, regressions, shop, steps, tools
 from kubedrill.course.belongings import Directory, ReservedObjects
-from kubedrill.course.catalogue import CourseLab, LabCheck
+from kubedrill.course.catalogue import NO_DOWNTIME_CHECK, CourseLab, LabCheck
 from kubedrill.course.questions import run_check
+from kubedrill.course.study import LabProgress, load_progress, save_progress
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
@@ -36,7 +35,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.results.run import Gap
 from kubedrill.scenario import Scenario
-from kubedrill.system import formats, parallel, paths
+from kubedrill.system import parallel
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console, Reporter
 
@@ -53,10 +52,6 @@ _COMPILED_TOOLS = ("metrics-server", "metallb")
 # Deletes the Events of a namespace. Those of earlier labs would mislead the learner, and those of
 # the checks' pods would reveal the cause.
 _DELETE_EVENTS_TEMPLATE = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
-# The additional check of labs that must be solved without downtime.
-NO_DOWNTIME_CHECK = LabCheck(
-    says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"}
-)
 
 
 @dataclass(frozen=True)
@@ -88,59 +83,6 @@ class HiddenFault:
             ]
             plans.append(replace(plan, undo=tuple(undo), left_out=True, means=""))
         return tuple(plans)
-
-
-@dataclass(frozen=True)
-class LabProgress:
-    """The learner's progress in the lab that is open in a cluster.
-
-    Args:
-        lab: the name of the lab.
-        since: the timestamp at which the lab began; 0 while it is being prepared or undone.
-        hints: how many hints the learner has asked for.
-        solved: the timestamp at which all checks first passed; 0 until then.
-        peeked: whether the learner read the solution before solving the lab.
-        worked: what worked before the lab, from `regressions.record`.
-    """
-
-    lab: str
-    since: float
-    hints: int = 0
-    solved: float = 0.0
-    peeked: bool = False
-    worked: Mapping[str, str] = field(default_factory=dict)
-
-    @classmethod
-    def with_stopped_clock(cls, lab: str) -> LabProgress:
-        """Return the progress in a lab that is being prepared."""
-        return cls(lab, since=0.0)
-
-    @property
-    def is_clock_running(self) -> bool:
-        """Whether the lab has begun, rather than being prepared or undone."""
-        return bool(self.since)
-
-    @property
-    def is_solved(self) -> bool:
-        """Whether all checks have passed once."""
-        return bool(self.solved)
-
-
-def load_progress(cluster: str) -> LabProgress | None:
-    """Return the progress in the lab that is open in a cluster; None if no lab is open."""
-    file = fault_journals.lab_file(cluster)
-    return LabProgress(**read_state(file)) if file.exists() else None
-
-
-def read_state(file: Path) -> dict[str, Any]:
-    """Return the content of one of the course's files."""
-    content: dict[str, Any] = json.loads(file.read_text())
-    formats.pop_number(content, str(file))
-    return content
-
-
-def save_progress(cluster: str, progress: LabProgress) -> None:
-    paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(progress)))
 
 
 def _build_empty_drill(lab: CourseLab) -> Scenario:
@@ -518,23 +460,3 @@ def close(cluster: str) -> None:
     """Forget the lab or the exam of a cluster."""
     locate_exam_file(cluster).unlink(missing_ok=True)
     fault_journals.lab_file(cluster).unlink(missing_ok=True)
-
-
-def load_best_times() -> Mapping[str, float]:
-    """Return the labs that this user has solved, each with the seconds of the fastest repair."""
-    file = _solved_labs_file()
-    return read_state(file) if file.exists() else {}
-
-
-def record_solved(progress: LabProgress) -> None:
-    """Remember that a lab was solved, unless its solution was read first."""
-    if progress.peeked:
-        return
-    seconds = progress.solved - progress.since
-    best_times = dict(load_best_times())
-    best_times[progress.lab] = min(seconds, best_times.get(progress.lab, seconds))
-    paths.write_atomically(_solved_labs_file(), json.dumps(best_times, indent=1))
-
-
-def _solved_labs_file() -> Path:
-    return paths.state() / "solved-labs.json"

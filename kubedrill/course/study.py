@@ -1,10 +1,16 @@
-"""The order in which a learner should take the labs of the course."""
+"""A learner's way through the labs: their order, the open lab, and the solved ones."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+import json
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
 
+from kubedrill.clusters import fault_journals
 from kubedrill.course.catalogue import CourseLab
+from kubedrill.system import formats, paths
 
 # The names of the labs, with a paragraph for each level. Each level begins with labs that kubectl
 # alone solves, followed by labs about nodes, and then about the control plane.
@@ -35,3 +41,76 @@ def list_upcoming(
 ) -> list[CourseLab]:
     """Return the unsolved labs in the order of study, except `open_lab`, which is in progress."""
     return [lab for lab in sort_for_study(labs) if lab.name not in solved and lab.name != open_lab]
+
+
+@dataclass(frozen=True)
+class LabProgress:
+    """The learner's progress in the lab that is open in a cluster.
+
+    Args:
+        lab: the name of the lab.
+        since: the timestamp at which the lab began; 0 while it is being prepared or undone.
+        hints: how many hints the learner has asked for.
+        solved: the timestamp at which all checks first passed; 0 until then.
+        peeked: whether the learner read the solution before solving the lab.
+        worked: what worked before the lab, from `regressions.record`.
+    """
+
+    lab: str
+    since: float
+    hints: int = 0
+    solved: float = 0.0
+    peeked: bool = False
+    worked: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def with_stopped_clock(cls, lab: str) -> LabProgress:
+        """Return the progress in a lab that is being prepared."""
+        return cls(lab, since=0.0)
+
+    @property
+    def is_clock_running(self) -> bool:
+        """Whether the lab has begun, rather than being prepared or undone."""
+        return bool(self.since)
+
+    @property
+    def is_solved(self) -> bool:
+        """Whether all checks have passed once."""
+        return bool(self.solved)
+
+
+def load_progress(cluster: str) -> LabProgress | None:
+    """Return the progress in the lab that is open in a cluster; None if no lab is open."""
+    file = fault_journals.lab_file(cluster)
+    return LabProgress(**read_state(file)) if file.exists() else None
+
+
+def read_state(file: Path) -> dict[str, Any]:
+    """Return the content of one of the course's files."""
+    content: dict[str, Any] = json.loads(file.read_text())
+    formats.pop_number(content, str(file))
+    return content
+
+
+def save_progress(cluster: str, progress: LabProgress) -> None:
+    paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(progress)))
+
+
+def load_best_times() -> Mapping[str, float]:
+    """Return the labs that this user has solved, each with the seconds of the fastest repair."""
+    file = _solved_labs_file()
+    return read_state(file) if file.exists() else {}
+
+
+def record_solved(progress: LabProgress) -> None:
+    """Remember that a lab was solved, unless its solution was read first."""
+    if progress.peeked:
+        return
+    seconds = progress.solved - progress.since
+    best_times = dict(load_best_times())
+    best_times[progress.lab] = min(seconds, best_times.get(progress.lab, seconds))
+    paths.write_atomically(_solved_labs_file(), json.dumps(best_times, indent=1))
+
+
+def _solved_labs_file() -> Path:
+    return paths.state() / "solved-labs.json"

@@ -11,7 +11,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from kubedrill.config.spec import did_you_mean
+from kubedrill.config.value_types import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.hints import name_flag
 

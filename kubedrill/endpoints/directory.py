@@ -44,6 +44,10 @@ class SetUp:
     common: Files
     unused: tuple[str, ...]
 
+    def __hash__(self) -> int:
+        # Dictionaries have no hash. Equality still compares the content of all files.
+        return hash(self.name)
+
 
 def read(name: str) -> SetUp:
     """Return the set-up that `--endpoint` names: one of NAMES, or the path of a directory."""

@@ -9,6 +9,7 @@ Safety does not depend on this module: the firewall blocks any address that it m
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -132,6 +133,7 @@ class Layout:
         return {"controlPlanes": 3 if planes <= 3 else 5, "workers": workers}
 
 
+@functools.lru_cache(maxsize=32)  # by content; each entry of a night checks its set-up twice
 def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int = 1) -> Layout:
     """Choose nodes for a set-up, and map its files to the cluster's addresses.
 

@@ -39,19 +39,20 @@ def build_duration_lookup(
         machine: the kind of this machine. Runs on other kinds are ignored.
     """
     # The figure "took" is the duration in seconds. Not every record has it.
-    timed_records = [
-        record
-        for record in records
-        if record.machine == machine and record.verdict == "passed" and "took" in record.figures
-    ]
+    records_by_drill: dict[str, list[Record]] = {}
+    for record in records:
+        if record.machine == machine and record.verdict == "passed" and "took" in record.figures:
+            records_by_drill.setdefault(record.name, []).append(record)
 
     def find_minutes(drill: str, settings: Mapping[str, Any]) -> float | None:
+        if drill not in records_by_drill:
+            return None
         spec = load_spec(None, settings)
         wanted_cluster = _without_workers(kind_of_cluster(spec))
         version = settings.get("kubernetes", "0.0")  # without a version, no record matches
         runs = []
-        for record in timed_records:
-            if record.name != drill or minor_of(record.kubernetes) != minor_of(version):
+        for record in records_by_drill[drill]:
+            if minor_of(record.kubernetes) != minor_of(version):
                 continue
             node_traits = _find_node_traits(record.cluster, wanted_cluster)
             if node_traits is not None:

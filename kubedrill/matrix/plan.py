@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,6 +10,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading import spec_loader
 from kubedrill.matrix.config import Cell, Table
 from kubedrill.scenario import Scenario
 
@@ -252,8 +254,13 @@ def _find_reason_to_skip(table: Table, drill: Scenario, cell: Cell) -> str:
     for skip_rule in table.exceptions:
         if skip_rule.holds(drill.name, drill.needs, cell):
             return skip_rule.why
+    return _explain_invalid_settings(json.dumps(drill.within(cell).needs, sort_keys=True))
+
+
+@functools.cache  # most drills need the same few clusters
+def _explain_invalid_settings(settings_json: str) -> str:
     try:
-        drill.within(cell).spec("matrix")  # validates the settings; the name does not matter
+        spec_loader.load(None, json.loads(settings_json))
     except InvalidSpec as error:
         return "no such cluster can be created: " + "; ".join(error.evidence)
     return ""

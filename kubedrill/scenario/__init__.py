@@ -17,11 +17,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.loading.spec_loader import load
-from kubedrill.scenario.settings import merge, parse, read_file, read_pairs
 
+# `scenario --list` and each run of pytest load this module, so it imports the settings late.
 if TYPE_CHECKING:
+    from kubedrill.config.spec import ClusterSpec
     from kubedrill.kube.snapshots import NodeSnapshot
     from kubedrill.scenario.lab import Lab
 
@@ -105,6 +104,8 @@ class Scenario:
         Args:
             say: prints remarks about the file.
         """
+        from kubedrill.scenario.settings import parse, read_file, read_pairs
+
         if config is None:
             return parse(pairs)
         needs = self.for_config(config).needs
@@ -113,6 +114,8 @@ class Scenario:
 
     def spec(self, name: str) -> ClusterSpec:
         """Return the configuration of a new cluster for this drill."""
+        from kubedrill.loading.spec_loader import load
+
         return load(None, {**self.needs, "name": name})
 
     def misfits(self, spec: ClusterSpec) -> list[str]:
@@ -135,7 +138,6 @@ class Scenario:
 
     def explain_too_few_nodes(self, nodes: Sequence[NodeSnapshot]) -> str:
         """Return why too few of a cluster's nodes take the drill's pods; '' if enough do."""
-        # Imported late: it is slow to import, and pytest always loads this module.
         from kubedrill.scenario.fitting.pod_nodes import explain_shortage
 
         return explain_shortage(nodes, self.pod_nodes, any_role=self.any_role)
@@ -196,6 +198,8 @@ class Scenario:
         For other settings, the drill's value wins, except for nested settings (component flags)
         that the drill lists in `prefers`.
         """
+        from kubedrill.loading.spec_loader import merge
+
         # Three layers are merged: the user's settings, the drill's settings, and the exceptions.
         drill_settings = {}
         for key, value in self.needs.items():
@@ -259,7 +263,6 @@ def scenario(
             their role. `workers` is then only the default for a new cluster.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
-    # Imported late: it is slow to import, and pytest always loads this module.
     from kubedrill.faults.needs import validate_needs
 
     # Validates the names of the features.

@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from kubedrill.errors import KubedrillError
 from kubedrill.scenario import Scenario
+from kubedrill.scenario.output.mistakes import traced
 from kubedrill.system import paths
 
 T = TypeVar("T")
@@ -97,19 +98,30 @@ def drills(folder: Path) -> list[Scenario]:
     """Return the drills that the files of a directory declare, sorted by name."""
     declared_drills = []
     for file in sorted(folder.glob("*.py")):
-        try:
-            module = load(file)
-        except (ImportError, SyntaxError) as error:
-            raise KubedrillError(
-                f"{file} cannot be imported",
-                evidence=[str(error)],
-                todo=["correct the file, then run: kubedrill scenario --list"],
-            ) from error
-        for value in vars(module).values():
-            # Skip drills that the file has only imported.
-            if isinstance(value, Scenario) and value.body.__module__ == module.__name__:
-                declared_drills.append(value)
+        declared_drills += import_drills(file)
     return sorted(declared_drills, key=lambda drill: drill.name)
+
+
+def import_drills(file: Path) -> list[Scenario]:
+    """Return the drills that a file declares, without those that it has only imported."""
+    try:
+        module = load(file)
+    except Exception as error:
+        todo = []
+        if isinstance(error, ImportError):
+            todo = ["import a module beside a drill by its plain name: from helpers import LIMIT"]
+        evidence = traced(error, file.parent)
+        raise KubedrillError(f"{file} cannot be imported", evidence=evidence, todo=todo) from error
+    found = [value for value in vars(module).values() if isinstance(value, Scenario)]
+    return [drill for drill in found if drill.body.__module__ == module.__name__]
+
+
+def load_drills(directories: Sequence[Path]) -> list[Scenario]:
+    """Import the drills of some directories. A user's drill replaces ours of the same name."""
+    found = []
+    for directory in directories:
+        found += drills(directory)
+    return without_replaced(found, lambda drill: drill)
 
 
 def load(file: Path) -> ModuleType:

@@ -30,7 +30,7 @@ from kubedrill.cli.drill_runs import child
 from kubedrill.clusters import cluster
 from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import certificates
-from kubedrill.course import practice
+from kubedrill.course import practice, study
 from kubedrill.dashboard.feed import Feed
 from kubedrill.faults.model import Power
 from kubedrill.faults.undo.journal import Journal
@@ -158,7 +158,7 @@ class CommandMachine:
         elif state == "lost network":
             self.provider.drop_network("lab")
         elif state == "lab":
-            practice.save_progress("lab", practice.LabProgress("no-room", 1.0))
+            study.save_progress("lab", study.LabProgress("no-room", 1.0))
         elif state == "fault":
             self.provider.node("lab-worker-2").stop()
             journal = Journal.of("lab")

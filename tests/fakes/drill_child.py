@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.commands import scenario
+from kubedrill.cli.drill_runs import child
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.request import DrillRequest
@@ -29,6 +30,8 @@ class FakeChild:
         self.requests: list[DrillRequest] = []
         self.endings = endings
         monkeypatch.setattr(shell, "run_tied_child", self._run)
+        # A dry run has no child process.
+        monkeypatch.setattr(child, "run", lambda *arguments: self._run(None, *arguments).status)
 
     def _run(
         self, _argv: object, request: DrillRequest, reply: Callable[[object], None], **_: object

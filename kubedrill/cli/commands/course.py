@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import difflib
 import random
-import shlex
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from kubedrill.cli import habits
+from kubedrill.cli.commands.course_pages import print_lines
 from kubedrill.cli.commands.operations import lock_cluster, require_healed
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.cluster import Cluster, Platform
@@ -20,7 +18,6 @@ from kubedrill.course import (
     catalogue,
     curriculum,
     exam,
-    overview,
     pages,
     practice,
     recovery,
@@ -28,94 +25,14 @@ from kubedrill.course import (
     syllabus,
 )
 from kubedrill.course.catalogue import CourseLab, LabCheck
-from kubedrill.course.practice import LabProgress
+from kubedrill.course.study import LabProgress
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import kubectl
 from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
 from kubedrill.system import dry_run, live_line
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
-from kubedrill.terminal.hints import DEFAULT_CLUSTER, name_flag
-
-
-def course(
-    console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER
-) -> None:
-    """Print a page of the course.
-
-    Args:
-        name: a lab, a domain, a lesson, or 'lessons' for the list of lessons; None for the
-            overview.
-        language: 'en' or 'zh'; '' for the language of the locale.
-    """
-    language = syllabus.choose_language(language)
-    lessons = syllabus.load_lessons()
-    labs = {lab.name: lab for lab in catalogue.load_labs()}
-    lesson_names = [lesson.name for lesson in lessons]
-    page_names = [*lesson_names, *labs, *curriculum.domains(), overview.LESSONS_ARGUMENT]
-    progress = practice.load_progress(cluster_name)
-    open_lab_name = ""
-    if progress and progress.is_clock_running and progress.lab in labs:
-        open_lab_name = progress.lab
-    if not name:
-        is_unfinished = progress is not None and not progress.is_clock_running
-        lines = overview.format_start_page(
-            list(labs.values()),
-            practice.load_best_times(),
-            cluster_name,
-            language,
-            open_lab_name,
-            is_unfinished=is_unfinished,
-        )
-    elif name not in page_names:
-        raise _build_no_page_error(name, page_names, labs.values(), cluster_name)
-    elif name in labs:
-        lines = pages.format_report(
-            labs[name], cluster_name, language, has_begun=name == open_lab_name
-        )
-    elif name in curriculum.domains():
-        lines = overview.format_labs_page(
-            list(labs.values()), practice.load_best_times(), cluster_name, language, name
-        )
-    elif name == overview.LESSONS_ARGUMENT:
-        lines = syllabus.format_contents(lessons, language)
-    else:
-        lines = syllabus.format_lesson(syllabus.find_lesson(name), cluster_name, language)
-    print_lines(console, lines)
-
-
-def list_labs(console: Console, name: str, domain: str | None, language: str) -> None:
-    """Print the labs by domain, or those of one domain."""
-    if domain and domain not in curriculum.domains():
-        domains = f"domains: {', '.join(curriculum.domains())}"
-        todo = ["see all labs: kubedrill course --list"]
-        raise InvalidSpec(f"there is no domain '{domain}'", evidence=[domains], todo=todo)
-    language = syllabus.choose_language(language)
-    lines = overview.format_labs_page(
-        catalogue.load_labs(), practice.load_best_times(), name, language, domain or ""
-    )
-    print_lines(console, lines)
-
-
-def print_lines(console: Console, lines: Iterable[str]) -> None:
-    for line in lines:
-        console.line(line)
-
-
-def _build_no_page_error(
-    name: str, page_names: list[str], labs: Iterable[CourseLab], cluster_name: str
-) -> InvalidSpec:
-    """Return the error for an unknown page, with the labs of that topic or a similar name."""
-    problem = f"there is no lesson or lab '{name}'"
-    labs_of_topic = [lab.name for lab in labs if name in lab.covers]
-    guesses = difflib.get_close_matches(name, page_names, n=1, cutoff=0.5)
-    if labs_of_topic:
-        problem += f"; this topic has the labs: {', '.join(labs_of_topic)}"
-    elif guesses and name not in habits.ADVICE_BY_COURSE_WORD:
-        problem += f"; did you mean '{guesses[0]}'?"
-    advice = habits.advise_course_flag(name, shlex.split(name_flag(cluster_name)))
-    todo = advice or ["see all labs: kubedrill course --list"]
-    return InvalidSpec(problem, todo=todo)
+from kubedrill.terminal.hints import name_flag
 
 
 def require_at_most_one_mode(*flags: bool) -> None:
@@ -184,7 +101,7 @@ def prepare_cluster(
     with lock_cluster(console, name) as (_, lab_cluster):
         _require_no_exam(name)
         lab = choose_lab(lab_cluster.spec)
-        progress = practice.load_progress(name)
+        progress = study.load_progress(name)
         if progress is None:
             require_healed(name)
             obstacles = practice.list_obstacles(lab, lab_cluster)
@@ -272,7 +189,7 @@ def hint(console: Console, name: str, language: str) -> None:
     dry_run.stop_before_change()
     console.line(pages.format_hint(lab, hint_number, name, language))
     hints_used = min(hint_number, len(lab.hints))
-    practice.save_progress(name, replace(progress, hints=hints_used))
+    study.save_progress(name, replace(progress, hints=hints_used))
 
 
 def check(console: Console, name: str, language: str, *, wait: bool = False) -> int:
@@ -300,8 +217,8 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         if not progress.is_solved:
             progress = replace(progress, solved=time.time())
         outages = practice.read_outages(lab_cluster, lab, progress)
-        practice.save_progress(name, progress)
-        practice.record_solved(progress)
+        study.save_progress(name, progress)
+        study.record_solved(progress)
     seconds = progress.solved - progress.since
     lines = pages.format_solved(
         lab, seconds, progress.hints, outages, name, language, peeked=progress.peeked
@@ -363,10 +280,10 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
     language = syllabus.choose_language(language)
     _require_no_exam(name)
     shown_lab = _find_requested_lab(name, lab)
-    progress = practice.load_progress(name)
+    progress = study.load_progress(name)
     if progress and progress.lab == shown_lab.name and not progress.is_solved:
         dry_run.stop_before_change()
-        practice.save_progress(name, replace(progress, peeked=True))
+        study.save_progress(name, replace(progress, peeked=True))
     print_lines(console, pages.format_solution(shown_lab, name, language))
 
 
@@ -407,7 +324,7 @@ def undo(console: Console, name: str) -> None:
 
 
 def _read_progress(name: str) -> LabProgress:
-    progress = practice.load_progress(name)
+    progress = study.load_progress(name)
     if progress is None:
         raise KubedrillError(
             f"no lab is open in the cluster '{name}'",
@@ -439,8 +356,8 @@ def _read_open_lab(name: str) -> tuple[CourseLab, LabProgress]:
 
 def _choose_next_lab(spec: ClusterSpec) -> CourseLab:
     """Return the next unsolved lab that fits the cluster; a random one if all are solved."""
-    progress = practice.load_progress(spec.name)
-    solved_labs = practice.load_best_times()
+    progress = study.load_progress(spec.name)
+    solved_labs = study.load_best_times()
     fitting_labs = [
         lab for lab in catalogue.load_labs() if not practice.list_spec_mismatches(lab, spec)
     ]

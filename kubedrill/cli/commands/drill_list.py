@@ -10,6 +10,7 @@ import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kubedrill.cli import drill_outlines
 from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME, DRILLS_FOR_NEWCOMERS
 from kubedrill.config.node_kinds import VMS
 from kubedrill.scenario import Scenario, discovery
@@ -43,8 +44,9 @@ class _ListedDrill:
         return _NEWCOMERS_HEADING if is_for_newcomers else self.theme
 
 
-def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool = False) -> int:
-    entries = _arrange(drills)
+def list_drills(console: Console, *, as_json: bool = False) -> int:
+    _, *user_directories = discovery.folders()
+    entries = _arrange(drill_outlines.read_built_in(), discovery.load_drills(user_directories))
     if as_json:
         document = {"schema": SCHEMA, "drills": [_to_json(entry) for entry in entries]}
         raw(json.dumps(document, indent=1, default=str) + "\n")
@@ -58,13 +60,14 @@ def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool =
     return 0
 
 
-def _arrange(drills: Sequence[Scenario]) -> list[_ListedDrill]:
+def _arrange(ours: Sequence[Scenario], users: Sequence[Scenario]) -> list[_ListedDrill]:
     """Return the drills in the order in which they are listed.
 
     A user's drill that replaces a built-in one of the same name is listed as the user's, without a
     duration.
     """
-    built_in = {drill.name: drill for drill in drills if not discovery.is_users(drill)}
+    replaced_names = {drill.name for drill in users}
+    built_in = {drill.name: drill for drill in ours if drill.name not in replaced_names}
     themed_entries = {}
     for theme, seconds_by_name in DRILL_SECONDS_BY_THEME.items():
         for name, seconds in seconds_by_name.items():
@@ -78,7 +81,7 @@ def _arrange(drills: Sequence[Scenario]) -> list[_ListedDrill]:
     ]
     user_entries = [
         _ListedDrill(drill, _USERS_HEADING, None)
-        for drill in drills
+        for drill in (*built_in.values(), *users)
         if drill.name not in themed_entries
     ]
     return [*newcomer_entries, *other_entries, *user_entries]

@@ -10,10 +10,11 @@ import random
 import re
 import time
 
-from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, print_lines
+from kubedrill.cli.commands.course import parse_task_number, prepare_cluster
+from kubedrill.cli.commands.course_pages import print_lines
 from kubedrill.cli.commands.operations import lock_cluster
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import exam, exam_pages, practice, recovery, syllabus
+from kubedrill.course import exam, exam_pages, practice, recovery, study, syllabus
 from kubedrill.course.exam import Exam
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
@@ -147,7 +148,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
     language = syllabus.choose_language(language)
     with lock_cluster(console, name) as (_, exam_cluster):
         open_exam = _read_exam(name)
-        progress = practice.load_progress(name)
+        progress = study.load_progress(name)
         is_last_task_open = _is_task_open(name, open_exam, len(open_exam.labs))
         if as_json and not (open_exam.has_ended or is_last_task_open):
             todo = [
@@ -198,7 +199,7 @@ def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam)
 
 def _count_elapsed_seconds(name: str) -> float:
     """Return the seconds since the open tasks were shown first."""
-    progress = practice.load_progress(name)
+    progress = study.load_progress(name)
     if progress is None or not progress.is_clock_running:
         return 0
     return time.time() - progress.since
@@ -209,7 +210,7 @@ def _is_task_open(name: str, open_exam: Exam, number: int) -> bool:
 
 
 def _is_between_tasks(name: str) -> bool:
-    progress = practice.load_progress(name)
+    progress = study.load_progress(name)
     return progress is not None and not progress.is_clock_running
 
 

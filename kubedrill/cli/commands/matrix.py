@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kubedrill.cli import drill_outlines
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config import node_settings, versions
 from kubedrill.config.spec import did_you_mean
@@ -16,14 +17,13 @@ from kubedrill.host import facts
 from kubedrill.host.vms import setup_vms
 from kubedrill.images import digest
 from kubedrill.images.compiled import components
-from kubedrill.matrix import config, durations, last_runs
+from kubedrill.matrix import config, durations
 from kubedrill.matrix import plan as planning
 from kubedrill.matrix.config import Table
 from kubedrill.matrix.night import Night, Rotation
 from kubedrill.matrix.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipped
-from kubedrill.report import combinations
 from kubedrill.results import history
-from kubedrill.scenario import Scenario, discovery, settings
+from kubedrill.scenario import Scenario, settings
 from kubedrill.system import paths
 from kubedrill.system.paths import expand_home
 from kubedrill.terminal.console import Console, raw, several
@@ -346,12 +346,16 @@ def _read_plan(file: Path) -> Sequence[Job]:
 
 def write_combinations(runs: Path) -> Path:
     """Write the page that shows when each combination last ran, and return its path."""
+    # These are slow to import, and `show` needs none of them.
+    from kubedrill.matrix import last_runs
+    from kubedrill.report import combinations
+
     jobs = planning.build_plan(*_load_table_and_drills()).jobs
     return combinations.write(last_runs.find(jobs, history.read()), runs)
 
 
 def _load_table_and_drills() -> tuple[Table, Sequence[Scenario]]:
-    drills = discovery.drills(paths.repository() / "scenarios")
+    drills = drill_outlines.read_built_in()
     return config.load(drills=[drill.name for drill in drills]), drills
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.cli.commands import drills
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config.value_types import suggest_similar
 from kubedrill.errors import InvalidSpec
@@ -68,7 +67,7 @@ def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
     drill_names = [name for name in dict.fromkeys(events) if name not in EVENTS]
     if not drill_names:
         return []
-    drill_by_name = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
+    drill_by_name = {drill.name: drill for drill in discovery.load_drills(discovery.folders())}
     for name in drill_names:
         if name not in drill_by_name:
             guess = suggest_similar(name, [*EVENTS, *drill_by_name])

@@ -11,7 +11,6 @@ from kubedrill.cli.commands import endpoint as endpoints
 from kubedrill.cli.commands import operations
 from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import series as series_flags
-from kubedrill.cli.commands.drills import load_drills
 from kubedrill.cli.drill_runs import launch, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.comparison import series
@@ -96,7 +95,7 @@ def run(
         like: the kubeconfig context of a cluster; the drills then run on a twin of that cluster.
     """
     request = replace(request, directories=tuple(discovery.folders()), is_dry=dry_run.is_on())
-    all_drills = load_drills(request.directories)
+    all_drills = discovery.load_drills(request.directories)
     _require_known_drills(request, [drill.name for drill in all_drills], everything=everything)
     if like is None:
         return _check_and_run(console, request, ledger, all_drills)

@@ -11,7 +11,7 @@ from invoke.parser.context import ParserContext, to_flag
 
 from kubedrill.cli.completion import values
 from kubedrill.cli.completion.scripts import SCRIPTS
-from kubedrill.cli.task import CommandTask, MayNameCluster, TakesCommand
+from kubedrill.cli.task import CommandTask
 
 _Tasks = Mapping[str, CommandTask]
 _COMMON_FLAGS = ("--dry", "--dry-run", "--help")
@@ -115,7 +115,7 @@ class _CommandLine:
         """Return whether a command's name at this position would begin a new command."""
         # If a positional argument is expected, the word is its value. For example, `upgrade` is
         # both a command and a valid argument of `scenario`.
-        takes_word = bool(self._unfilled_positionals) and not isinstance(self._task, MayNameCluster)
+        takes_word = bool(self._unfilled_positionals) and self._task.word != "name"
         return not (self._flag_awaiting_value or self._in_foreign_command or takes_word)
 
     def add(self, word: str) -> None:
@@ -135,7 +135,7 @@ class _CommandLine:
         elif self._unfilled_positionals:
             self._fill(self._unfilled_positionals[0], word)
             self._in_foreign_command = (
-                isinstance(self._task, TakesCommand) and not self._unfilled_positionals
+                self._task.takes_shell_command and not self._unfilled_positionals
             )
 
     def complete(self, current: str, tasks: _Tasks) -> Candidates:

@@ -6,7 +6,6 @@ code.
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import re
 import threading
@@ -14,9 +13,9 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import kubedrill
-from kubedrill.cli import default_cluster
+from kubedrill.cli import default_cluster, drill_outlines
 from kubedrill.cli.declaration import DefaultCluster
-from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME
+from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME, EVENT_NAMES
 from kubedrill.cli.task import CommandTask
 from kubedrill.errors import KubedrillError
 
@@ -65,43 +64,18 @@ def _call_with_timeout(source: _Source, cluster: str) -> list[str]:
     return names
 
 
-def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
-    """Return the functions of a file that have a decorator, each with the decorator's call.
-
-    The file is parsed, not imported, so none of its code runs.
-    """
-    try:
-        statements = ast.parse(file.read_bytes()).body
-    except (OSError, SyntaxError, ValueError):
-        return {}
-    calls = {}
-    for statement in statements:
-        if not isinstance(statement, ast.FunctionDef):
-            continue
-        for call in statement.decorator_list:
-            if not isinstance(call, ast.Call):
-                continue
-            _module, _, function_name = ast.unparse(call.func).rpartition(".")
-            if function_name == decorator:
-                calls[statement.name] = call
-    return calls
-
-
 def _list_drills(_: str) -> list[str]:
     """Return the built-in drills, and the user's drills in the directory ./scenarios."""
     names: list[str] = []
     for drills in DRILL_SECONDS_BY_THEME.values():
         names += drills
     for file in Path("scenarios").glob("*.py"):
-        names += [name.replace("_", "-") for name in _find_decorated(file, "scenario")]
+        names += drill_outlines.list_names(file)
     return names
 
 
 def _list_events(cluster: str) -> list[str]:
-    # Importing the events would take over a second.
-    calls = _find_decorated(_PACKAGE / "rehearsal/play/events.py", "event")
-    events = [ast.literal_eval(call.args[0]) for call in calls.values()]
-    return [*events, *_list_drills(cluster)]
+    return [*EVENT_NAMES, *_list_drills(cluster)]
 
 
 def _list_lessons_and_labs(_: str) -> list[str]:

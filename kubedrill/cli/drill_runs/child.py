@@ -81,6 +81,8 @@ def _list_pytest_arguments(request: DrillRequest) -> list[str]:
         "--import-mode=importlib",
         # The root directory may belong to another user, so pytest must not write its cache there.
         "-pno:cacheprovider",
+        # It collects garbage five times at the end, only to warn of it.
+        "-pno:unraisableexception",
         # Ignore `addopts` in a pytest.ini or pyproject.toml: it is meant for the user's own tests.
         "--override-ini=addopts=",
         # Likewise `pythonpath`, whose directories would come before the standard library.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,8 +11,9 @@ from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import endings, python, shell
+from kubedrill.system import endings, live_line, python, shell
 from kubedrill.system.masking import masks
+from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal.console import Console
 
 _CHILD_MODULE = "kubedrill.cli.drill_runs.child"
@@ -33,9 +35,11 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
             ledger.update(index_by_run[_identify_run(reply)], reply)
 
     request = replace(request, registered=masks.export_values())
-    child_exit = shell.run_tied_child(
-        python.build_command(_CHILD_MODULE), request, record_reply, env=_build_environment()
-    )
+    if request.is_dry:
+        child_exit = _plan_in_this_process(request, record_reply)
+    else:
+        command = python.build_command(_CHILD_MODULE)
+        child_exit = shell.run_tied_child(command, request, record_reply, env=_build_environment())
 
     if child_exit.status < 0 and not child_exit.interrupted:
         reason = f"signal {-child_exit.status} ended the drills"
@@ -49,6 +53,22 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
     elif child_exit.status:
         reason = f"the process of the drills ended with status {child_exit.status}"
         ledger.end_unfinished(indexes, outcomes.ERROR, reason)
+
+
+def _plan_in_this_process(request: DrillRequest, reply: Callable[[object], None]) -> TerminalExit:
+    """Run the child's code for a dry run, which has nothing to clean up, and so needs no child.
+
+    A child would import everything a second time, which takes a second.
+    """
+    from kubedrill.cli.drill_runs import child
+
+    hidden_names = os.environ.keys() - _build_environment().keys()
+    hidden_variables = {name: os.environ.pop(name) for name in hidden_names}
+    try:
+        with live_line.suspended():
+            return TerminalExit(child.run(request, reply))
+    finally:
+        os.environ.update(hidden_variables)
 
 
 def _build_environment() -> dict[str, str]:

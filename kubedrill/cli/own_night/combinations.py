@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import scenario as command
-from kubedrill.cli.commands.drills import load_drills
 from kubedrill.cli.own_night import flags
 from kubedrill.cli.task import CommandTask
 from kubedrill.config.spec import ClusterSpec, did_you_mean
@@ -50,7 +49,7 @@ class FileCheck:
         self._file = file
         self._scenario = scenario
         self._directories = tuple(discovery.folders())
-        self._drills = {drill.name: drill for drill in load_drills(self._directories)}
+        self._drills = {drill.name: drill for drill in discovery.load_drills(self._directories)}
 
     def run(self) -> list[EntryVariant]:
         """Return all combinations, or raise InvalidSpec with the file's mistakes."""

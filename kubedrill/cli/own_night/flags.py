@@ -52,10 +52,9 @@ def list_flags(scenario: CommandTask) -> list[ScenarioFlag]:
     for name, parameter in scenario.argspec(scenario.body).parameters.items():
         if name == scenario.word:
             continue
-        help_text: Any = scenario.help[name]
         flag = ScenarioFlag(
             name,
-            help=help_text() if callable(help_text) else help_text,
+            help=scenario.help[name],
             is_switch=isinstance(parameter.default, bool),
             is_repeatable=name in scenario.iterable,
             may_be_empty=name in scenario.declaration.may_be_empty,

@@ -41,6 +41,7 @@ def build_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPla
     built_in_drills = discovery.drills(discovery.built_in_directory())
     table = config.load(drills=[drill.name for drill in built_in_drills])
     jobs: list[Job] = []
+    used_names: set[str] = set()
     skipped = []
     for combination in combinations:
         entry = combination.entry
@@ -49,7 +50,8 @@ def build_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPla
             reason = printable("; ".join([result.what, *result.evidence]))
             skipped.append(Skipped(entry.drill, combination.variant, reason, entry.name))
         else:
-            name = _name_job(combination, {job.name.casefold() for job in jobs})
+            name = _name_job(combination, used_names)
+            used_names.add(name.casefold())
             jobs.append(_build_job(name, combination, result, table))
     for version in sorted({str(job.cell["kubernetes"]) for job in jobs}):
         for warning in versions.warn_if_untested(version):

@@ -12,9 +12,6 @@ from kubedrill.cli.task import (
     NAME_HELP,
     STRICT_NAME_HELP,
     UNNAMED,
-    MayNameCluster,
-    MustName,
-    TakesCommand,
     console,
     task,
 )
@@ -29,7 +26,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     rank=1,
     cluster=DefaultCluster.OWN_CHOICE,
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
-    klass=MayNameCluster,
+    word="name",
     command_may_follow=True,
     iterable=["apply", "reach"],
     help={
@@ -180,7 +177,7 @@ def _select_given_settings(
     rank=2,
     cluster=DefaultCluster.OWN_CHOICE,
     effect=READS_ONLY,
-    klass=MayNameCluster,
+    word="name",
     help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"},
 )
 def status(_: Context, name: str | None = None, json: bool = False) -> int:
@@ -203,7 +200,6 @@ def status(_: Context, name: str | None = None, json: bool = False) -> int:
     rank=1,
     cluster=DefaultCluster.ONLY_ONE,
     effect="run in node {node} of {cluster}: {command}",
-    klass=TakesCommand,
     help={
         "node": "lab-worker-1, or worker-1",
         "command": "a command with its flags; in quotes, a command line for bash",
@@ -229,7 +225,6 @@ def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
     rank=4,
     cluster=DefaultCluster.ONLY_ONE,
     effect="open a shell in node {node} of {cluster}",
-    klass=MustName,
     help={"node": "lab-worker-1, or worker-1", "name": NAME_HELP},
 )
 def shell(_: Context, node: str, name: str = UNNAMED) -> int:
@@ -248,7 +243,7 @@ def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     rank=1,
     cluster=DefaultCluster.ONLY_ONE,
     effect=ByFlag(READS_ONLY, merge="add {cluster} to your kubeconfig, as the current context"),
-    klass=MayNameCluster,
+    word="name",
     command_may_follow=True,
     help={
         "name": NAME_HELP,
@@ -272,7 +267,7 @@ def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
     rank=4,
     cluster=DefaultCluster.ONLY_ONE,
     effect="write the logs of {cluster} to a directory",
-    klass=MayNameCluster,
+    word="name",
     help={
         "name": NAME_HELP,
         "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)",

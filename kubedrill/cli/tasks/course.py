@@ -5,7 +5,7 @@ from __future__ import annotations
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.task import NAME_HELP, UNNAMED, MayNameLesson, console, task
+from kubedrill.cli.task import NAME_HELP, UNNAMED, console, task
 from kubedrill.terminal.hints import name_flag
 
 
@@ -38,7 +38,7 @@ from kubedrill.terminal.hints import name_flag
         solution="show the solution of a lab, which then does not count as solved",
         undo="undo the lab in {cluster}",
     ),
-    klass=MayNameLesson,
+    word="lesson",
     gives_verdict=True,
     help={
         "lesson": (
@@ -100,6 +100,15 @@ def course(
         kubedrill course --exam --seed class-a
         kubedrill course --exam --form repairs
     """
+    only_shows_page = not any([break_, hint, check, solution, undo, exam, seed, json, wait, form])
+    if only_shows_page:
+        from kubedrill.cli.commands import course_pages
+
+        if list:
+            course_pages.list_labs(console(), name, lesson, language)
+        else:
+            course_pages.course(console(), lesson, language, name)
+        return 0
     from kubedrill.cli.commands import course as course_commands
     from kubedrill.cli.commands import exam as exam_commands
     from kubedrill.errors import InvalidSpec
@@ -120,8 +129,6 @@ def course(
         exam_commands.show_task(console(), name, lesson, language)
     elif exam:
         exam_commands.begin(console(), name, seed, language, form)
-    elif list:
-        course_commands.list_labs(console(), name, lesson, language)
     elif break_:
         course_commands.begin(console(), name, lesson, language)
     elif hint:
@@ -130,8 +137,6 @@ def course(
         return course_commands.check(console(), name, language, wait=wait)
     elif solution:
         course_commands.solution(console(), name, lesson, language)
-    elif undo:
-        course_commands.undo(console(), name)
     else:
-        course_commands.course(console(), lesson, language, name)
+        course_commands.undo(console(), name)
     return 0

@@ -16,12 +16,11 @@ from kubedrill.cli.declaration import (
     DefaultCluster,
     HelpGroup,
 )
+from kubedrill.cli.drill_themes import EVENT_NAMES
 from kubedrill.cli.task import (
     ANY_CLUSTER_HELP,
     ANY_CLUSTER_PLACEHOLDERS,
     VERBOSE_HELP,
-    DrillNames,
-    MayNameCluster,
     console,
     task,
 )
@@ -53,13 +52,6 @@ _REACH_HELP = (
 _JSON_HELP = "print the result as JSON, and progress on standard error"
 
 
-def _explain_event() -> str:
-    """Return the help of `rehearse --event`. It is computed late, since the import is slow."""
-    from kubedrill.rehearsal.play.events import EVENTS
-
-    return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
-
-
 @task(
     group=HelpGroup.DAILY,
     rank=5,
@@ -72,7 +64,7 @@ def _explain_event() -> str:
         like=DefaultCluster.OWN_CHOICE,
     ),
     effect=ByFlag("run drills", list=READS_ONLY),
-    klass=DrillNames,
+    word="drill",
     gives_verdict=True,
     iterable=["drill", "setting", "variable", "group", "accept", "reach", *_REPEATABLE_WATCH_FLAGS],
     may_be_empty=["answer"],
@@ -275,12 +267,13 @@ def scenario(
         kubedrill scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
     flags = locals().copy()  # by name, as a file of `matrix --config` gives them
-    from kubedrill.cli.commands import drills
+    if list:
+        from kubedrill.cli.commands import drill_list
+
+        return drill_list.list_drills(console(), as_json=json)
     from kubedrill.cli.commands import scenario as command
     from kubedrill.cli.drill_runs import document
 
-    if list:
-        return drills.list_drills(console(), as_json=json)
     with document.reporting("scenario", as_json=json) as ledger:
         request = command.build_request(flags, command_line.recall())
         return command.run(console(), request, ledger, everything=all, like=like)
@@ -384,7 +377,7 @@ def measure(
             "image or archive to load; "
             "those that the manifests name and Docker or Podman has are loaded anyway; repeatable"
         ),
-        "event": _explain_event,
+        "event": f"play only this: {', '.join(EVENT_NAMES)}, or any drill; repeatable",
         "service": (
             "request to send: shop/web:80/cart, 'POST shop/web:80/cart BODY', "
             "shop/db:70:grpc; repeatable"
@@ -601,7 +594,7 @@ def report(
         drop="remove an entry from a journal of faults, without undoing its fault",
         name="undo the faults that are left in {cluster}",
     ),
-    klass=MayNameCluster,
+    word="name",
     command_may_follow=True,
     help={
         "name": "which cluster (default: all)",
@@ -620,9 +613,9 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
 
         dropping.drop(console(), name, drop)
         return
-    from kubedrill.cli.commands import drills
+    from kubedrill.cli.commands import heal as command
 
-    drills.heal(console(), name)
+    command.heal(console(), name)
 
 
 @task(

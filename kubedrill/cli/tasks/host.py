@@ -308,7 +308,8 @@ def test(
             "one group: tasks, single, small, large, ten, app, scale, nodes, restart, drill; "
             "or a long one, which only runs if you name it: "
             "many (1+20), hollow (1+1 with 100 and with 1000 hollow nodes), "
-            "idle (3+2 at rest), images (four images into 1+3)"
+            "idle (3+2 at rest), images (four images into 1+3), "
+            "commands (lists, dry runs and large inputs, without a cluster)"
         ),
         "json": (
             "also write the figures, and a description of this machine, "

@@ -12,8 +12,6 @@ from kubedrill.cli.task import (
     ANY_CLUSTER_PLACEHOLDERS,
     NAME_HELP,
     UNNAMED,
-    MayNameCluster,
-    MayNameNode,
     console,
     task,
 )
@@ -24,7 +22,7 @@ from kubedrill.cli.task import (
     rank=2,
     cluster=DefaultCluster.ONLY_ONE,
     effect="serve a page about {cluster} on 127.0.0.1",
-    klass=MayNameCluster,
+    word="name",
     command_may_follow=True,
     help={
         "name": NAME_HELP,
@@ -50,7 +48,7 @@ def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
     rank=5,
     cluster=DefaultCluster.ONLY_ONE,
     effect=READS_ONLY,
-    klass=MayNameNode,
+    word="node",
     help={
         "node": "lab-worker-1, or worker-1 (default: all nodes, a line for each component)",
         "component": "one component, with all details: kubelet, etcd, coredns ...",

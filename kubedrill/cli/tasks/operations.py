@@ -9,9 +9,6 @@ from kubedrill.cli.task import (
     NAME_HELP,
     STRICT_NAME_HELP,
     UNNAMED,
-    MayNameCheckpoint,
-    MayNameCluster,
-    MustName,
     console,
     task,
 )
@@ -22,7 +19,6 @@ from kubedrill.cli.task import (
     rank=3,
     cluster=DefaultCluster.ONLY_ONE,
     effect="load the image {image} into {cluster}",
-    klass=MustName,
     help={
         "image": (
             "name or ID of an image in Docker or Podman, an image archive, "
@@ -79,7 +75,7 @@ def registry(_: Context, name: str = UNNAMED, of: str = "", upstream: str = "") 
     rank=1,
     cluster=DefaultCluster.ONLY_ONE,
     effect="stop {cluster}",
-    klass=MayNameCluster,
+    word="name",
     help={"name": NAME_HELP},
 )
 def stop(_: Context, name: str = UNNAMED) -> None:
@@ -98,7 +94,7 @@ def stop(_: Context, name: str = UNNAMED) -> None:
     rank=2,
     cluster=DefaultCluster.ONLY_ONE,
     effect="start {cluster}",
-    klass=MayNameCluster,
+    word="name",
     help={"name": NAME_HELP},
 )
 def start(_: Context, name: str = UNNAMED) -> None:
@@ -119,7 +115,7 @@ def start(_: Context, name: str = UNNAMED) -> None:
     rank=3,
     cluster=DefaultCluster.ONLY_ONE,
     effect="pause {cluster}",
-    klass=MayNameCluster,
+    word="name",
     help={"name": NAME_HELP},
 )
 def pause(_: Context, name: str = UNNAMED) -> None:
@@ -138,7 +134,7 @@ def pause(_: Context, name: str = UNNAMED) -> None:
     rank=4,
     cluster=DefaultCluster.ONLY_ONE,
     effect="resume {cluster}",
-    klass=MayNameCluster,
+    word="name",
     help={"name": NAME_HELP},
 )
 def resume(_: Context, name: str = UNNAMED) -> None:
@@ -161,7 +157,7 @@ def resume(_: Context, name: str = UNNAMED) -> None:
         remove="remove the checkpoint '{remove}' of {cluster}",
         list=READS_ONLY,
     ),
-    klass=MayNameCheckpoint,
+    word="checkpoint",
     help={
         "checkpoint": "name of the new checkpoint",
         "list": "list the cluster's checkpoints",
@@ -199,7 +195,6 @@ def checkpoint(
     rank=6,
     cluster=DefaultCluster.NAMED,
     effect="restore {cluster} to the checkpoint '{checkpoint}', and lose all later changes",
-    klass=MustName,
     help={
         "checkpoint": "name of a checkpoint, as `kubedrill checkpoint --list` shows it",
         "name": STRICT_NAME_HELP,
@@ -245,7 +240,6 @@ def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> No
     rank=3,
     cluster=DefaultCluster.NAMED,
     effect="drain node {node} of {cluster}, and remove it with its disk",
-    klass=MustName,
     help={
         "node": "the last node of its role: lab-worker-2, or worker-2",
         "name": STRICT_NAME_HELP,
@@ -272,7 +266,6 @@ def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = 
     rank=7,
     cluster=DefaultCluster.ONLY_ONE,
     effect="upgrade {cluster} to Kubernetes {to}, draining each node",
-    klass=MustName,
     help={
         "to": "the next minor version of Kubernetes, such as 1.37, or a newer patch version",
         "name": NAME_HELP,

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, exam, practice, steps
+from kubedrill.course import catalogue, exam, practice, steps, study
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import raw
@@ -46,7 +46,7 @@ def test_four_repairs_in_turn(lab: Cluster) -> None:
     solve(lab, LABS[1])
 
     # As if Ctrl-C had come between the checks and the next task.
-    given, now = exam.load_open_exam(name), practice.load_progress(name)
+    given, now = exam.load_open_exam(name), study.load_progress(name)
     assert given is not None
     assert now is not None
     exam.hand_in(lab, given, now)

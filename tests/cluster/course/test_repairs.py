@@ -14,7 +14,7 @@ from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import catalogue, exam, practice, steps
+from kubedrill.course import catalogue, exam, practice, steps, study
 from kubedrill.course.catalogue import Cheat, CourseLab, LabCheck
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.changes import Script
@@ -62,7 +62,7 @@ def repaired(lab: Cluster, repair: CourseLab, commands: Sequence[str]) -> None:
 def as_before(place: Platform, name: str, repair: CourseLab) -> None:
     practice.undo(cluster.attach(place.provider, name), lambda _: None)
     assert Journal.of(name).is_empty()
-    assert practice.load_progress(name) is None
+    assert study.load_progress(name) is None
     lab = cluster.attach(place.provider, name)
     until(
         lambda: practice.list_obstacles(repair, lab),
@@ -97,7 +97,7 @@ def begun(lab: Cluster, place: Platform, console: Console, repair: CourseLab) ->
             name = f"lab-{os.getpid()}"
             stack.callback(down.down, place.provider, name, console)
             lab = up.up(place, spec_like(lab, repair, name), console)
-        assert practice.begin(lab, repair) == practice.load_progress(lab.spec.name)
+        assert practice.begin(lab, repair) == study.load_progress(lab.spec.name)
         yield lab
         as_before(place, lab.spec.name, repair)
 
@@ -124,7 +124,7 @@ def solution(lab: Cluster, repair: CourseLab) -> None:
     repaired(lab, repair, repair.solution)
     for command, text in repair.promised_later:
         shows(lab, command, text)
-    now = practice.load_progress(lab.spec.name)
+    now = study.load_progress(lab.spec.name)
     assert now is not None
     gaps = practice.read_outages(lab, repair, now)
     assert gaps is not None
@@ -217,7 +217,7 @@ def test_the_tasks_of_an_exam_do_not_disturb_each_other(
     given = exam.begin(lab, "test", labs, console)
     for one in labs[-7:]:
         repaired(lab, one, one.solution)
-    now = practice.load_progress(lab.spec.name)
+    now = study.load_progress(lab.spec.name)
     assert now is not None
     result = exam.hand_in(lab, given, now).result
     assert [one["name"] for one in result["tasks"] if one["solved"]] == [

@@ -6,7 +6,7 @@ import pytest
 from drilling import DRILLS, control, function
 from verdicts import demand
 
-from kubedrill.cli.commands import drills
+from kubedrill.cli.commands import heal as heal_command
 from kubedrill.clusters import cluster
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
@@ -59,7 +59,7 @@ def test_what_one_that_was_killed_added_is_removed_by_heal(
     notes = Journal(Journal.of(name).folder, Owner(2**22 + 1, 1, "another boot"))
     notes.write(notes.entry("0badcafe", str(ShrinkBack(1, 1)), "", (), (), ShrinkBack(1, 1)))
     scaling.add(place, scaling.add(place, lab, console), console, control_plane=True)
-    drills.heal(console, name)
+    heal_command.heal(console, name)
     there = cluster.attach(place.provider, name)
     assert [node.name for node in there.nodes] == before
     assert there.server == lab.server

@@ -12,7 +12,7 @@ import yaml
 from verdicts import demand
 
 from kubedrill.addons import manager
-from kubedrill.cli.commands import drills
+from kubedrill.cli.commands import heal as heal_command
 from kubedrill.clusters import checkpoints, cluster, lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
@@ -89,7 +89,7 @@ def test_one_that_was_killed_is_put_back_by_heal(
     checkpoints.create(place.provider, lab, "before-upgrade", console)
     later = ["kubectl", "get", "namespace", "later", "--ignore-not-found", "-o", "name"]
     lab.node("control-plane-1").run(["kubectl", "create", "namespace", "later"])
-    drills.heal(console, name)
+    heal_command.heal(console, name)
     there = cluster.attach(place.provider, name)
     assert there.node("control-plane-1").run(later).stdout == ""
     assert version_of(there, place) == lab.spec.version()

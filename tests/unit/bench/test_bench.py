@@ -130,6 +130,17 @@ class TestGroups:
         ]
         assert place.commands == ["build", "build"]
 
+    def test_commands_need_no_cluster_and_only_files_of_their_own(
+        self, place: Place, tmp_path: Path
+    ) -> None:
+        place.broken = lambda line: Result(1, "", "") if line.startswith("status") else None
+        figures = take(place, tmp_path, "commands", runs=1)
+        assert {figure.unit for figure in figures} == {"ms"}
+        assert "report --list, 1000 runs" in [figure.what for figure in figures]
+        assert len(place.commands) == len(figures)
+        assert place.started() == []
+        assert not (tmp_path / "state").exists()
+
     def test_hollow_nodes(self, place: Place, tmp_path: Path) -> None:
         figures = take(place, tmp_path, "hollow", runs=1)
         assert [(one.what, one.unit, one.values) for one in figures[:5]] == [
@@ -158,6 +169,7 @@ class TestGroups:
             ("hollow",),
             ("idle",),
             ("images",),
+            ("commands",),
         ]
         told = tasks.bench.help["only"]
         usual, _, long = told.partition("; or a long one, which only runs if you name it: ")

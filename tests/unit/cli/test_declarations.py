@@ -21,7 +21,7 @@ from kubedrill.cli.declaration import (
     HelpGroup,
     InvalidDeclaration,
 )
-from kubedrill.cli.task import UNNAMED, CommandTask, MayNameNode, task
+from kubedrill.cli.task import UNNAMED, CommandTask, task
 
 COMMANDS = dict(Collection.from_module(tasks).tasks)
 COMPLETE: dict[str, Any] = {
@@ -69,7 +69,7 @@ def test_no_fact_has_a_default(option: str) -> None:
         ({"sections": {"How": ["name", "hard"], "Power": ["hard"]}}, "'hard' once .* not 2 times"),
         ({"iterable": ["node"]}, "no parameter 'node', which iterable= names"),
         ({"optional": ["node"]}, "no parameter 'node', which optional= names"),
-        ({"klass": MayNameNode}, "no parameter 'node', which klass= names"),
+        ({"word": "node"}, "no parameter 'node', which word= names"),
         (
             {"cluster": ByFlag(DefaultCluster.NAMED, all=DefaultCluster.NAMED)},
             "'all', which cluster= names",

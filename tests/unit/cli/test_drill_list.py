@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.cli.commands import drill_list, drills
+from kubedrill.cli.commands import drill_list
 from kubedrill.scenario import discovery
 from kubedrill.terminal.console import Console
 
@@ -39,21 +39,23 @@ def test_each_drill_has_one_line(
     if columns:
         monkeypatch.setenv("FORCE_COLOR", "1")
         monkeypatch.setenv("COLUMNS", str(columns))
-    assert drills.list_drills(Console()) == 0
+    assert drill_list.list_drills(Console()) == 0
     text = re.sub(r"\x1b\[\d*m", "", capsys.readouterr().out)
     lines = text.splitlines()
     names = [line.split()[0] for line in lines if line.startswith(" ")]
     assert len(lines) <= 60
     assert names[:4] == FIRST
-    assert sorted(names) == sorted(drill.name for drill in drills.load_drills(discovery.folders()))
+    assert sorted(names) == sorted(
+        drill.name for drill in discovery.load_drills(discovery.folders())
+    )
     assert re.search(r"\n  ha-failover +2 min  3\+2 +Kill the control-plane node", text)
     assert "Your drills:\n  lose-the-whole-warehouse-at-night " in text
     assert "\n1+2: one control-plane node and two workers" in text
 
 
 def test_json_is_one_document(capsys: Capture) -> None:
-    all_drills = drills.load_drills(discovery.folders())
-    assert drill_list.list_drills(Console(), all_drills, as_json=True) == 0
+    all_drills = discovery.load_drills(discovery.folders())
+    assert drill_list.list_drills(Console(), as_json=True) == 0
     document = json.loads(capsys.readouterr().out)
     listed = document["drills"]
     assert (document["schema"], len(listed)) == (1, len(all_drills))

@@ -59,8 +59,6 @@ def test_every_flag_refuses_it(name: str, flag: str, ran: list[object], capsys: 
         assert run(name, *list_other_required(name, flag), *words) == 2
         error = capsys.readouterr().err
         expected = [f"{flag} is empty", f"{name} got an empty", f"{flag} needs a value"]
-        if flag.removeprefix("--") in COMMANDS[name].optional:
-            expected.append(f"{name} does not expect")
         assert any(text in error for text in expected), error
     assert ran == []
 

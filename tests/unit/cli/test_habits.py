@@ -155,7 +155,7 @@ def test_a_habit_works(line: str, command: str, flags: dict[str, Any], ran: Ran)
         ("delete pod web", "for a cluster, see: kubedrill down --help"),
         ("create cluster --image kindest/node:v1.33.1", "write: --kubernetes 1.33"),
         ("start --nodes 2", "to create a cluster: kubedrill up"),
-        ("stop shop --name web", "two clusters"),
+        ("stop shop --name web", "--name was given twice"),
         ("shell", "shell needs NODE"),
         ("checkpoint old --remove", "--remove needs a value: --remove CHECKPOINT"),
         ("bench --runs many", "--runs needs a value: --runs N"),

@@ -11,7 +11,7 @@ import yaml
 from cluster_world import World
 from faulty_world import BOTH, DEAD
 
-from kubedrill.cli.commands import drills
+from kubedrill.cli.commands import heal as heal_command
 from kubedrill.clusters import cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.model import Fault
@@ -41,7 +41,7 @@ def test_it_says_at_once_what_must_start_first(
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     journal = leave(world, Cordon("worker-1"))
     with pytest.raises(KubedrillError, match="no control plane is running") as caught:
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
     assert caught.value.todo[0] == "kubedrill start"
     assert not journal.is_empty()
 
@@ -51,7 +51,7 @@ def test_what_needs_no_api_is_undone_all_the_same(
 ) -> None:
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     journal = leave(world, BOTH)
-    drills.heal(Console(), "lab")
+    heal_command.heal(Console(), "lab")
     assert journal.is_empty()
 
 
@@ -72,13 +72,13 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
 
     provider = SimpleNamespace(check=lambda: None, clusters=list)
     monkeypatch.setattr(cluster, "local_platform", lambda _: SimpleNamespace(provider=provider))
-    monkeypatch.setattr(drills.foreign, "recall", recall)
+    monkeypatch.setattr(heal_command.foreign, "recall", recall)
     for name in "abcd":
         Journal.of(name).folder.mkdir(parents=True)
         (Journal.of(name).folder / "1.json").touch()
     (Journal.of("a").folder.parent / "a-file").touch()
     with pytest.raises(KubedrillError) as caught:
-        drills.heal(Console(), "")
+        heal_command.heal(Console(), "")
     assert asked == ["a", "b", "c", "d"]
     assert caught.value.evidence == ("a: no response; timed out", "c: root's")
     assert caught.value.todo == ("start it", "when c can be reached, run: kubedrill heal --name c")
@@ -92,7 +92,7 @@ def test_a_damaged_file_of_a_foreign_cluster_is_said(
     file.parent.mkdir(parents=True)
     file.write_text("{")
     with pytest.raises(KubedrillError, match="where big is"):
-        drills.heal(Console(), "big")
+        heal_command.heal(Console(), "big")
 
 
 @pytest.mark.parametrize("left", [True, False])
@@ -103,7 +103,7 @@ def test_probes_of_a_killed_measurement_are_named(
     world.up()
     if left:
         world.kubernetes.objects.append({"kind": "Pod"})
-    drills.heal(Console(), "lab")
+    heal_command.heal(Console(), "lab")
     assert ("delete --ignore-not-found secret probe-requests" in capsys.readouterr().out) is left
 
 

@@ -161,7 +161,7 @@ def test_flags_that_only_the_program_invoke_has(typed: str, ran: Ran) -> None:
 
 
 @pytest.mark.parametrize(
-    "typed", ["down --version", "remove-node -V worker-2", "remove-node --list worker-2"]
+    "typed", ["down --version", "remove-node --version worker-2", "-V remove-node worker-2"]
 )
 def test_a_question_runs_no_command(typed: str, ran: Ran) -> None:
     assert (status_of(*typed.split()), ran) == (0, [])
@@ -193,3 +193,32 @@ def test_the_help_promises_only_what_holds(capsys: pytest.CaptureFixture[str]) -
     assert not any(
         flag in said for flag in ("--warn-only", "--command-timeout", "sudo", "--config")
     )
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        *(
+            f"down {flag}"
+            for flag in ("--pty", "--warn-only", "--write-pyc", "-T 5", "-V", "--list")
+        ),
+        "up --keep=false",
+        "up shop --name other",
+        "shell worker-1 --node worker-2",
+        "scenario drain --url",
+        "scenario drain --url --keep",
+        "scenario drain --url=--keep",
+        "exec worker-1 --wrong ls -h",
+    ],
+)
+def test_what_invoke_would_misread_is_refused(
+    typed: str, ran: Ran, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert (status_of(*typed.split()), ran) == (2, [])
+    assert "nothing was changed" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("typed", "host"), [("--host arm64", "arm64"), ("--host --more", True)])
+def test_a_value_may_be_optional(typed: str, host: object, ran: Ran) -> None:
+    assert status_of("test", *typed.split()) == 0
+    assert ran[0][1]["host"] == host

@@ -11,7 +11,8 @@ from cluster_world import World
 from fake_node import Stored
 from faulty_world import DEAD
 
-from kubedrill.cli.commands import drills, dropping, operations
+from kubedrill.cli.commands import dropping, operations
+from kubedrill.cli.commands import heal as heal_command
 from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster, fault_journals, lifecycle
 from kubedrill.clusters.health import outage
@@ -126,13 +127,13 @@ class TestDrop:
         monkeypatch.setattr(perform, "_UNDO_TIMEOUT", 0)
         entry = leave("change a flag")
         with pytest.raises(HealFailed) as caught:
-            drills.heal(Console(), "lab")
+            heal_command.heal(Console(), "lab")
         assert f"give it up: kubedrill heal --drop {entry} --name lab" in str(caught.value)
 
     def test_an_unreadable_entry(self) -> None:
         entry = leave_unreadable()
         with pytest.raises(BrokenJournal, match=f"kubedrill heal --drop {entry} --name lab"):
-            drills.heal(Console(), "lab")
+            heal_command.heal(Console(), "lab")
         dropping.drop(Console(), "lab", entry)
         operations.require_healed("lab")
         assert Journal.of("lab").is_empty()

@@ -17,12 +17,12 @@ from shop_objects import SERVICE, budget, deployment, marked, node, pods
 from source_cluster import SourceCluster
 
 from kubedrill.cli.commands import scenario
-from kubedrill.cli.commands.drills import load_drills
 from kubedrill.cli.drill_runs import document, source_workloads
 from kubedrill.results import run as runs
 from kubedrill.results import run_files
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery
+from kubedrill.scenario.discovery import load_drills
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import dry_run
 from kubedrill.system.shell import TerminalExit

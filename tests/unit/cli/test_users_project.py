@@ -96,3 +96,14 @@ def test_pytest_finds_a_drill_that_gets_the_api_from_a_neighbour(
     write(tmp_path, {f"scenarios/{neighbour}": IMPORT, "scenarios/a.py": drill})
     result = run(tmp_path, "pytest", "--collect-only", "-q", *arguments)
     assert "scenarios/a.py::mine" in result.stdout
+
+
+def test_a_dry_run_needs_no_child_and_ignores_the_settings_of_pytest(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--no-such-option")
+    conftest = f"import sys\nprint('started as', sys.argv[1:])\n{STOP}"
+    write(tmp_path, {"scenarios/conftest.py": conftest, "scenarios/mine.py": IMPORT + DRILL})
+    output = run(tmp_path, "kubedrill", "scenario", "mine", "--dry").output
+    assert "started as ['scenario', 'mine', '--dry']" in output
+    assert "collected: mine" in output

@@ -11,6 +11,8 @@ import pytest
 
 import tasks
 from kubedrill.cli.commands import course as commands
+from kubedrill.cli.commands import course_pages
+from kubedrill.course import study
 from kubedrill.course import syllabus as course
 from kubedrill.course import syllabus as page
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -126,7 +128,7 @@ def test_on_another_cluster(command: str, moved: str) -> None:
 
 def test_a_topic_points_to_its_labs() -> None:
     with pytest.raises(InvalidSpec, match="this topic has the labs: robot-forbidden"):
-        commands.course(Console(), "rbac", "en")
+        course_pages.course(Console(), "rbac", "en")
 
 
 def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -134,7 +136,7 @@ def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(
         commands.cluster, "local_platform", lambda _: SimpleNamespace(provider=provider)
     )
-    monkeypatch.setattr(commands.practice, "load_progress", lambda _: None)
+    monkeypatch.setattr(study, "load_progress", lambda _: None)
     with pytest.raises(KubedrillError, match="no lab is open") as caught:
         commands.check(Console(), "cka", "en")
     assert "course --break" in caught.value.todo[0]
@@ -144,8 +146,6 @@ def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch
 def test_the_first_page_tells_of_an_interrupted_lab(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], since: float, is_told: bool
 ) -> None:
-    monkeypatch.setattr(
-        commands.practice, "load_progress", lambda _: commands.LabProgress("no-room", since)
-    )
-    commands.course(Console(), None, "en")
+    monkeypatch.setattr(study, "load_progress", lambda _: study.LabProgress("no-room", since))
+    course_pages.course(Console(), None, "en")
     assert ("has not finished" in capsys.readouterr().out) == is_told

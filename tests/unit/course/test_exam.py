@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.main import program
-from kubedrill.course import catalogue, exam, exam_pages, practice
+from kubedrill.course import catalogue, exam, exam_pages, practice, study
 from kubedrill.course.catalogue import CourseLab, LabCheck
 from kubedrill.course.exam import Exam
-from kubedrill.course.practice import LabProgress
+from kubedrill.course.study import LabProgress
 from kubedrill.results.run import Gap
 
 POOL = [one for one in catalogue.load_labs() if one.exam is not None]
@@ -119,7 +119,7 @@ def test_repairs_add_up_their_points_and_only_the_time_of_their_tasks() -> None:
 
 
 def store(since: float, **fields: object) -> None:
-    practice.save_progress("lab", LabProgress("exam", since))
+    study.save_progress("lab", LabProgress("exam", since))
     practice.locate_exam_file("lab").write_text(
         json.dumps({"seed": "1", "labs": REPAIRS, "result": {}, **fields})
     )
@@ -243,13 +243,13 @@ def test_a_wrong_command_line(line: str, says: str, capsys: pytest.CaptureFixtur
 
 @pytest.mark.parametrize("line", ["--hint", "--solution", f"--solution {LABS[0].name}"])
 def test_a_running_exam_gives_no_help(line: str, capsys: pytest.CaptureFixture[str]) -> None:
-    practice.save_progress("lab", LabProgress("exam", 1000))
+    study.save_progress("lab", LabProgress("exam", 1000))
     practice.locate_exam_file("lab").write_text(json.dumps({"seed": "1", "labs": [], "result": {}}))
     assert "an exam is running" in refused(line, capsys)
 
 
 def test_reading_the_solution_counts_only_for_the_open_lab() -> None:
-    practice.save_progress("lab", LabProgress("no-room", 1000))
+    study.save_progress("lab", LabProgress("no-room", 1000))
     for lab, peeked in (("pods-wait", False), ("no-room", True)):
         program().run(["kubedrill", "course", "--solution", lab, "--name", "lab"])
-        assert practice.load_progress("lab") == LabProgress("no-room", 1000, peeked=peeked)
+        assert study.load_progress("lab") == LabProgress("no-room", 1000, peeked=peeked)

@@ -16,10 +16,11 @@ from faulty_world import NO, World
 
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, pages, practice, regressions, shop, steps
+from kubedrill.course import catalogue, pages, practice, regressions, shop, steps, study
 from kubedrill.course.catalogue import LabCheck
-from kubedrill.course.practice import HiddenFault, LabProgress
+from kubedrill.course.practice import HiddenFault
 from kubedrill.course.questions import run_check
+from kubedrill.course.study import LabProgress
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.injection import inject
 from kubedrill.faults.node.scheduling import Cordon
@@ -101,20 +102,20 @@ def test_no_lab_begins_on_old_nodes(world: World, monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(FakeNode, "run", lambda *_, **__: NO)
     with pytest.raises(KubedrillError, match="too old"):
         practice.begin(world.cluster, REPAIR)
-    assert practice.load_progress(world.cluster.spec.name) is None
+    assert study.load_progress(world.cluster.spec.name) is None
 
 
 def test_what_is_kept(tmp_path: object) -> None:
-    assert practice.load_progress("lab") is None
-    practice.save_progress("lab", LabProgress("no-room", 100.0, hints=1))
-    assert practice.load_progress("lab") == LabProgress("no-room", 100.0, hints=1)
+    assert study.load_progress("lab") is None
+    study.save_progress("lab", LabProgress("no-room", 100.0, hints=1))
+    assert study.load_progress("lab") == LabProgress("no-room", 100.0, hints=1)
     with pytest.raises(KubedrillError, match="a lab is open in lab"):
         fault_journals.require_no_lab("lab")
-    practice.record_solved(LabProgress("no-room", 100.0, solved=160.0))
-    practice.record_solved(LabProgress("no-room", 100.0, solved=190.0))
-    assert practice.load_best_times() == {"no-room": 60.0}
+    study.record_solved(LabProgress("no-room", 100.0, solved=160.0))
+    study.record_solved(LabProgress("no-room", 100.0, solved=190.0))
+    assert study.load_best_times() == {"no-room": 60.0}
     practice.close("lab")
-    assert practice.load_progress("lab") is None
+    assert study.load_progress("lab") is None
     fault_journals.require_no_lab("lab")
 
 
@@ -134,7 +135,7 @@ def test_what_the_repair_cost() -> None:
     ]
 
 
-@pytest.mark.parametrize(("third", "calls"), [(REPAIR.ask[0], 4), (practice.NO_DOWNTIME_CHECK, 3)])
+@pytest.mark.parametrize(("third", "calls"), [(REPAIR.ask[0], 4), (catalogue.NO_DOWNTIME_CHECK, 3)])
 def test_patient_checks_end_with_success_or_with_downtime(
     monkeypatch: pytest.MonkeyPatch, third: LabCheck, calls: int
 ) -> None:
@@ -159,8 +160,8 @@ def test_hints_come_one_after_another() -> None:
 
 
 def test_a_lab_that_was_done_with_its_solution_is_not_solved() -> None:
-    practice.record_solved(LabProgress("no-room", 100.0, solved=160.0, peeked=True))
-    assert practice.load_best_times() == {}
+    study.record_solved(LabProgress("no-room", 100.0, solved=160.0, peeked=True))
+    assert study.load_best_times() == {}
     assert "with the solution" in next(
         pages.format_solved(REPAIR, 60, 0, None, "lab", "en", peeked=True)
     )
@@ -170,7 +171,7 @@ def test_the_lab_of_an_older_version_opens() -> None:
     file = fault_journals.lab_file("lab")
     file.parent.mkdir(parents=True)
     file.write_text('{"lab": "no-room", "since": 100.0, "hints": 1, "solved": 0.0}')
-    assert practice.load_progress("lab") == LabProgress("no-room", 100.0, hints=1)
+    assert study.load_progress("lab") == LabProgress("no-room", 100.0, hints=1)
 
 
 @pytest.mark.parametrize(
@@ -186,7 +187,7 @@ def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
     said = "".join(
         pages.format_advice(
             repair,
-            [(practice.NO_DOWNTIME_CHECK if downtime else repair.ask[0], (False, ""))],
+            [(catalogue.NO_DOWNTIME_CHECK if downtime else repair.ask[0], (False, ""))],
             "lab",
             "en",
         )
@@ -271,7 +272,7 @@ def test_an_answer_must_keep_what_worked(
 ) -> None:
     world.before = lambda *_: Result(0, "dns|outside|forwarded\nlab-worker-1|servers|a b", "")
     worked = regressions.record(world.cluster, "lab")
-    practice.save_progress("lab", LabProgress("dns-name", 1.0, worked=worked))
+    study.save_progress("lab", LabProgress("dns-name", 1.0, worked=worked))
     monkeypatch.setattr(practice, "run_check", lambda *_, **__: (is_answered, ""))
     monkeypatch.setattr(regressions.steps, "run", lambda *_, **__: Result(0, after, ""))
     lab_cluster = cast(Cluster, SimpleNamespace(spec=SimpleNamespace(name="lab")))

@@ -11,7 +11,8 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeEngine
 from faulty_world import BOTH, DEAD, NO, OK, World, broken_while
 
-from kubedrill.cli.commands import drills, status
+from kubedrill.cli.commands import heal as heal_command
+from kubedrill.cli.commands import status
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, NotFound
@@ -169,7 +170,7 @@ class TestCommand:
         return world
 
     def test_nothing_to_undo(self, place: World, capsys: pytest.CaptureFixture[str]) -> None:
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
         assert "nothing to undo in lab" in capsys.readouterr().out
 
     def test_a_name_that_is_no_cluster_s_is_no_cluster_that_is_well(
@@ -180,7 +181,7 @@ class TestCommand:
 
         monkeypatch.setattr("kubedrill.clusters.cluster.attach", none)
         with pytest.raises(NotFound, match="labb"):
-            drills.heal(Console(), "labb")
+            heal_command.heal(Console(), "labb")
 
     def test_what_a_killed_run_left(
         self, place: World, no_heal: None, capsys: pytest.CaptureFixture[str]
@@ -188,7 +189,7 @@ class TestCommand:
         with inject(KillNode("worker-1"), place.cluster, place.journal):
             pass
         place.later()
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
         assert "healed: kill the node worker-1" in capsys.readouterr().out
         assert place.provider.node("lab-worker-1").state() == "running"
 
@@ -210,14 +211,14 @@ class TestCommand:
         with monkeypatch.context() as meanwhile:
             meanwhile.setattr("kubedrill.clusters.cluster.local_platform", lambda _: cast(Any, off))
             for work in (
-                lambda: drills.heal(Console(), name),
+                lambda: heal_command.heal(Console(), name),
                 lambda: status.status(Console(), None, as_json=False),
             ):
                 with pytest.raises(DaemonUnavailable) as caught:
                     work()
                 assert "run: kubedrill setup" in caught.value.todo
         assert not place.journal.is_empty()
-        drills.heal(Console(), name)
+        heal_command.heal(Console(), name)
         assert place.provider.node("lab-worker-1").state() == "running"
         assert place.journal.is_empty()
 
@@ -227,7 +228,7 @@ class TestCommand:
         with inject(KillNode("worker-1"), place.cluster, place.journal):
             pass
         place.provider.remove_cluster("lab")
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
         assert "lab no longer exists" in capsys.readouterr().out
         assert place.journal.is_empty()
 
@@ -239,4 +240,4 @@ class TestCommand:
 
     def test_no_name(self, place: World) -> None:
         with pytest.raises(InvalidSpec):
-            drills.heal(Console(), "../x")
+            heal_command.heal(Console(), "../x")

@@ -14,7 +14,8 @@ from fake_node import succeeds
 from fake_provider import FakeEngine, FakeProvider
 from faulty_world import DEAD
 
-from kubedrill.cli.commands import drills, operations
+from kubedrill.cli.commands import heal as heal_command
+from kubedrill.cli.commands import operations
 from kubedrill.clusters import checkpoints, cluster, lifecycle
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.membership import scaling
@@ -265,7 +266,7 @@ class TestHeal:
 
     def test_a_cluster_that_grew(self, world: World, capsys: pytest.CaptureFixture[str]) -> None:
         notes = self.grown(world)
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
         assert "healed: grow the cluster beyond 1+1" in capsys.readouterr().out
         assert world.steps == ["-worker-2"]
         assert notes.is_empty()
@@ -278,7 +279,7 @@ class TestHeal:
         assert known is not None
         world.provider.change("lab", {**known.metadata, UPGRADING: "1.37"})
         notes = world.killed(PutBack("before"))
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
         assert "healed: change the whole cluster" in capsys.readouterr().out
         assert world.there.upgrading == ""
         assert checkpoints.listed(world.provider, "lab") == []
@@ -288,10 +289,10 @@ class TestHeal:
         notes = self.grown(world)
         world.breaks_at = "worker-2"
         with pytest.raises(HealFailed, match="Docker is gone"):
-            drills.heal(Console(), "lab")
+            heal_command.heal(Console(), "lab")
         assert not notes.is_empty()
         world.breaks_at = ""
-        drills.heal(Console(), "lab")
+        heal_command.heal(Console(), "lab")
         assert notes.is_empty()
 
     def test_whoever_has_nodes_alone_says_who_can(self, world: World) -> None:

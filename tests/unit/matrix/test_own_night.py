@@ -21,7 +21,7 @@ from kubedrill.cli.commands import host, matrix
 from kubedrill.cli.commands import scenario as scenario_command
 from kubedrill.cli.declaration import CLUSTER_SECTION, OTHER_CLUSTER_SECTION
 from kubedrill.cli.own_night import flags, jobs
-from kubedrill.cli.task import CommandTask, DrillNames
+from kubedrill.cli.task import CommandTask
 from kubedrill.cli.tasks.drills import scenario
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import drill_file
@@ -108,8 +108,9 @@ def add_flag(name: str, section: str) -> CommandTask:
     body.__signature__ = signature.replace(parameters=[*signature.parameters.values(), parameter])
     sections = dict(scenario.declaration.sections)
     sections[section] = [*sections[section], name]
-    return DrillNames(
+    return CommandTask(
         body,
+        word="drill",
         declaration=scenario.declaration._replace(sections=sections),
         help={**scenario.help, name: "a new flag"},
         iterable=scenario.iterable,

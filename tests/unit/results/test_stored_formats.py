@@ -17,7 +17,7 @@ from kubedrill import report
 from kubedrill.cli.commands import matrix_night
 from kubedrill.config.parts import fingerprint
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import exam, practice
+from kubedrill.course import exam, study
 from kubedrill.faults.undo import older_entries
 from kubedrill.faults.undo.journal import Entry
 from kubedrill.loading.spec_loader import load
@@ -170,11 +170,11 @@ def test_a_night(stored: Path) -> None:
 
 @pytest.mark.usefixtures("stored")
 def test_the_progress_in_the_course() -> None:
-    assert practice.load_progress("lab") == practice.LabProgress("exam", 100.0, hints=1)
+    assert study.load_progress("lab") == study.LabProgress("exam", 100.0, hints=1)
     assert exam.load_open_exam("lab") == exam.Exam(
         "1", ["log-lines", "logs-fail"], {}, "repairs", []
     )
-    assert practice.load_best_times() == {"no-room": 60}
+    assert study.load_best_times() == {"no-room": 60}
 
 
 def test_only_a_journal_entry_of_format_1_is_migrated() -> None:
@@ -209,7 +209,7 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
         run_files.load,
         read_baseline,
         evidence.load,
-        lambda directory: practice.read_state(directory / "report.json"),
+        lambda directory: study.read_state(directory / "report.json"),
         lambda _: Entry.from_json(NEWER),
         lambda _: record.read({"format": "99"}, "lab"),
         lambda _: vm_spec.from_json(NEWER, "lab"),

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from drill_child import FakeChild, run_drills
 
-from kubedrill.cli.commands import drills
+from kubedrill.cli.commands import drill_list
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.loading.spec_loader import load
@@ -61,7 +61,7 @@ class TestFolders:
             "@scenario(hollow=5, slow=True)\ndef our_own(lab):\n    'Break ours.'\n"
         )
         monkeypatch.chdir(tmp_path)
-        drills.list_drills(Console())
+        drill_list.list_drills(Console())
         assert re.search(r"our-own +1\+2, hollow 5, slow +Break ours.", capsys.readouterr().out)
         child = FakeChild(monkeypatch)
         assert run_drills("our-own") == 0
@@ -78,7 +78,7 @@ class TestFolders:
             text.replace('"""Deploy', '"""With my change: deploy')
         )
         monkeypatch.chdir(tmp_path)
-        drills.list_drills(Console())
+        drill_list.list_drills(Console())
         (line,) = re.findall(r"^  hello .*", capsys.readouterr().out, flags=re.MULTILINE)
         assert "With my change" in line
 

@@ -9,7 +9,7 @@ import pytest
 from drill_child import FakeChild, run_drills
 from remote_world import KUBECONFIG, FakeLogin, foreign
 
-from kubedrill.cli.commands import drills
+from kubedrill.cli.commands import heal as heal_command
 from kubedrill.errors import InvalidSpec
 from kubedrill.remote import rights
 from kubedrill.scenario import discovery, request
@@ -92,11 +92,11 @@ def test_heal_undoes_what_a_killed_drill_left(
     login = elsewhere.Login.of("shop", kubeconfig)
     elsewhere.foreign_cluster.remember(login, "r/x")
     healed: list[object] = []
-    monkeypatch.setattr(drills.foreign, "attach", lambda found, *_: foreign(found))
+    monkeypatch.setattr(heal_command.foreign, "attach", lambda found, *_: foreign(found))
     monkeypatch.setattr(
-        drills.injection,
+        heal_command.injection,
         "heal",
         lambda there, notes: healed.append(there.nodes[0].name) or ["healed"],
     )
-    drills.heal(Console(), elsewhere.foreign_cluster.short_name(login))
+    heal_command.heal(Console(), elsewhere.foreign_cluster.short_name(login))
     assert healed == ["your machine"]
