@@ -102,7 +102,7 @@ def test_a_dry_run_needs_no_child_and_ignores_the_settings_of_pytest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PYTEST_ADDOPTS", "--no-such-option")
-    conftest = f"import sys\nprint('started as', sys.argv[1:])\n{STOP}"
+    conftest = f"import sys\ndef pytest_configure(): print('started as', sys.argv[1:])\n{STOP}"
     write(tmp_path, {"scenarios/conftest.py": conftest, "scenarios/mine.py": IMPORT + DRILL})
     output = run(tmp_path, "kubedrill", "scenario", "mine", "--dry").output
     assert "started as ['scenario', 'mine', '--dry']" in output
