@@ -16,7 +16,7 @@ from kubedrill.kube.snapshots import EventSnapshot as EventSnapshot
 from kubedrill.kube.snapshots import NodeSnapshot as NodeSnapshot
 from kubedrill.kube.snapshots import PodSnapshot as PodSnapshot
 from kubedrill.kube.snapshots import WorkloadSnapshot as WorkloadSnapshot
-from kubedrill.system import connection_errors
+from kubedrill.system import connection_errors, wait
 
 # Names of two checks of /readyz, for `Kube.readyz`. They pass once the API server has created its
 # built-in RBAC roles and PriorityClasses. The hooks begin a second after the server starts
@@ -48,6 +48,11 @@ _DEPLOYMENTS = "/apis/apps/v1/deployments"
 _LEASE_NAMESPACES = "/apis/coordination.k8s.io/v1/namespaces"
 _WRITE_HEADERS = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
 _COMPONENTS_WITH_LEADER = ("kube-controller-manager", "kube-scheduler")
+# For shared clusters, as in kubectl: the objects in a page, and how often a request is repeated.
+_PAGE_SIZE = 500
+_MAX_RETRIES = 10
+# The API server's flow control asks for 32 s at most. A longer Retry-After counts as a refusal.
+_MAX_PAUSE_SECONDS = 60
 
 
 class ApiUnavailable(KubedrillError):
@@ -64,11 +69,15 @@ class Kube:
     Args:
         kubeconfig: the text, not a path; its current context is used.
         timeout: seconds that a single request may take.
+        is_shared: whether the cluster is a user's own, which may be large, busy and far away. Then
+            `items` and `read` obey Retry-After and ask for gzip, and `items` reads in pages. Never
+            set this for a probe: a refused request is its measurement.
     """
 
-    def __init__(self, kubeconfig: str, *, timeout: float = 5) -> None:
+    def __init__(self, kubeconfig: str, *, timeout: float = 5, is_shared: bool = False) -> None:
         self._login = CertificateLogin.from_kubeconfig(kubeconfig) or Credentials(kubeconfig)
         self._timeout = timeout
+        self._is_shared = is_shared
         self._pools = self._login.pools()
 
     def cluster(self) -> ClusterSnapshot:
@@ -238,18 +247,33 @@ class Kube:
             query: URL parameters, such as labelSelector. Empty values are dropped.
         """
         query = {key: value for key, value in query.items() if value}
-        body = self._get(path, patience, query)
-        try:
-            items: list[dict[str, Any]] = json.loads(body)["items"] or []
-        except (ValueError, KeyError, TypeError) as error:
-            raise ApiUnavailable(
-                f"{path} is not a list", evidence=[body[-300:].decode(errors="replace")]
-            ) from error
-        return items
+        if self._is_shared:
+            return self._list_in_pages(path, patience, query)
+        return _parse_page(path, self._get_objects(path, patience, query))[0]
+
+    def _list_in_pages(
+        self, path: str, patience: float, query: Mapping[str, str]
+    ) -> list[dict[str, Any]]:
+        items: list[dict[str, Any]] = []
+        paging = {"limit": str(_PAGE_SIZE)}
+        while True:
+            response = self._get_objects(path, patience, {**query, **paging})
+            if response.status == 410 and "continue" in paging:
+                # The token has expired. The API server offers one for the rest of the list as it is
+                # now. If that does not help, read the list at once, as client-go's pager does.
+                token = _read_offered_token(response)
+                if token in ("", paging["continue"]):
+                    return _parse_page(path, self._get_objects(path, patience, query))[0]
+            else:
+                page, token = _parse_page(path, response)
+                items += page
+                if not token:
+                    return items
+            paging["continue"] = token
 
     def read(self, path: str, *, patience: float = 1) -> dict[str, Any] | None:
         """Return the JSON object at a path; None if the API has nothing there."""
-        response = self._request("GET", path, patience)
+        response = self._get_objects(path, patience, {})
         if response.status == 404:
             return None
         if response.status != 200:
@@ -324,6 +348,18 @@ class Kube:
             raise _refusal_error(path, response)
         return bytes(response.data)
 
+    def _get_objects(self, path: str, patience: float, query: Mapping[str, str]) -> Any:
+        """Return the response to a GET. A shared cluster may ask to repeat the request later."""
+        if not self._is_shared:
+            return self._request("GET", path, patience, fields=query or None)
+        headers = {"Accept-Encoding": "gzip"}
+        # Not urllib3's Retry, which ignores the header in a 500 or 504, and may wait for hours.
+        return wait.repeat_as_told(
+            lambda: self._request("GET", path, patience, headers, fields=query or None),
+            _read_retry_after,
+            retries=_MAX_RETRIES,
+        )
+
     def _request(
         self,
         method: str,
@@ -354,6 +390,35 @@ class Kube:
             self._pools = self._login.pools()
             return self._request(method, path, patience, headers, **content)
         return response
+
+
+def _read_retry_after(response: Any) -> int | None:
+    """Return the seconds after which to repeat a refused request; None if it is final."""
+    seconds = response.headers.get("Retry-After", "")
+    is_temporary = response.status == 429 or response.status >= 500
+    if is_temporary and seconds.isdecimal() and int(seconds) <= _MAX_PAUSE_SECONDS:
+        return int(seconds)
+    return None
+
+
+def _parse_page(path: str, response: Any) -> tuple[list[dict[str, Any]], str]:
+    """Return the objects in a response, and the token of the next page; '' after the last."""
+    if response.status != 200:
+        raise _refusal_error(path, response)
+    try:
+        page = json.loads(response.data)
+        return page["items"] or [], (page.get("metadata") or {}).get("continue") or ""
+    except (ValueError, KeyError, TypeError, AttributeError) as error:
+        excerpt = response.data[-300:].decode(errors="replace")
+        raise ApiUnavailable(f"{path} is not a list", evidence=[excerpt]) from error
+
+
+def _read_offered_token(response: Any) -> str:
+    """Return the continue token in the Status of a refusal; '' if it has none."""
+    try:
+        return json.loads(response.data)["metadata"]["continue"] or ""
+    except (ValueError, KeyError, TypeError):
+        return ""
 
 
 def _refusal_error(path: str, response: Any) -> ApiUnavailable:

@@ -15,7 +15,7 @@ class Environment:
     """What code that works on a cluster uses besides the nodes. The defaults are the real things.
 
     Args:
-        api_client: called as `Kube` is, with a kubeconfig's text and `timeout`.
+        api_client: called as `Kube` is, with a kubeconfig's text and its keywords.
         clock: the time of each wait for the cluster.
     """
 

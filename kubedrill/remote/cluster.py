@@ -97,7 +97,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
     login.begin()
     versions = json.loads(login.kubectl("version", "--output=json").stdout)
     try:
-        snapshots = Kube(login.kubeconfig, timeout=_API_SECONDS).nodes()
+        snapshots = Kube(login.kubeconfig, timeout=_API_SECONDS, is_shared=True).nodes()
     except ApiUnavailable:
         snapshots = ()
     nodes = [

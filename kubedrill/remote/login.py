@@ -17,7 +17,13 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kubedrill.config.spec import did_you_mean
-from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite, NotFound
+from kubedrill.errors import (
+    BrokenKubeconfig,
+    CommandFailed,
+    KubedrillError,
+    MissingPrerequisite,
+    NotFound,
+)
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
 from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_yaml
@@ -35,6 +41,9 @@ _NON_STRING_KEYS = (
     "extensions",
 )
 _NULL = "tag:yaml.org,2002:null"
+# kubectl obeys Retry-After, asks for gzip and lists in pages. But it gives up with this message if
+# the token of the next page has expired.
+_EXPIRED_TOKEN = "Error from server (Expired)"
 
 
 @dataclass(frozen=True)
@@ -131,13 +140,22 @@ class Login:
         self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
     ) -> Result:
         """Run kubectl on this host, with the user's own kubeconfigs."""
-        return shell.run(
-            [kubectl.program(), f"--context={self.context}", *arguments],
-            env=kubectl.environment(self.files),
-            stdin=stdin,
-            check=check,
-            timeout=timeout,
-        )
+
+        def run(*further: str) -> Result:
+            return shell.run(
+                [kubectl.program(), f"--context={self.context}", *arguments, *further],
+                env=kubectl.environment(self.files),
+                stdin=stdin,
+                check=check,
+                timeout=timeout,
+            )
+
+        try:
+            return run()
+        except CommandFailed as error:
+            if "get" not in arguments or _EXPIRED_TOKEN not in error.output:
+                raise
+        return run("--chunk-size=0")
 
 
 def _collect_entries(

@@ -102,6 +102,20 @@ def until(
     return cast(T, poller.last_state)
 
 
+def repeat_as_told(
+    request: Callable[[], T], read_pause: Callable[[T], float | None], *, retries: int
+) -> T:
+    """Repeat a request while its response asks for a pause, in seconds. Return the last one."""
+    response = request()
+    for _ in range(retries):
+        pause = read_pause(response)
+        if pause is None:
+            break
+        time.sleep(pause)
+        response = request()
+    return response
+
+
 def _show_if_explained(show_state: Callable[[str], None], explanation: str) -> None:
     if explanation != _NO_EXPLANATION:
         show_state(explanation)

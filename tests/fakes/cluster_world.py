@@ -35,7 +35,7 @@ class World:
         self.console = Console()
         self.folder = folder
 
-    def _connect(self, text: str, timeout: float) -> Any:
+    def _connect(self, text: str, timeout: float, is_shared: bool = False) -> Any:
         assert "https://127.0.0.1:" in text or "https://172.28.0.11:6443" in text
         return self.api
 

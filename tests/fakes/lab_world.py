@@ -220,7 +220,9 @@ class ApiState:
 class FakeKube:
     """A client of a fake API."""
 
-    def __init__(self, text: str, *, timeout: float, state: ApiState | None = None) -> None:
+    def __init__(
+        self, text: str, *, timeout: float, is_shared: bool = False, state: ApiState | None = None
+    ) -> None:
         self.state = state or ApiState()
         self.server = yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
         self.timeout = timeout

@@ -197,7 +197,7 @@ class FakeMonitor:
 class FakeKube:
     """An API that knows of events."""
 
-    def __init__(self, world: World, text: str, *, timeout: float) -> None:
+    def __init__(self, world: World, text: str, *, timeout: float, is_shared: bool = False) -> None:
         self.world = world
 
     def readyz(self) -> str:

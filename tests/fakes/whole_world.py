@@ -115,7 +115,7 @@ class Api:
         self._world = world
         self.timeouts: list[float] = []
 
-    def connect(self, text: str, timeout: float) -> Any:
+    def connect(self, text: str, timeout: float, is_shared: bool = False) -> Any:
         assert "127.0.0.1" in text
         self.timeouts.append(timeout)
         return self

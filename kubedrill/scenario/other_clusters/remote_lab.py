@@ -72,7 +72,7 @@ class RemoteLab(Lab):
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
         self._journal = SelfHealing(self._journal, self.internal.cluster_nodes)
         # Use a longer timeout than for a local cluster: the API may be far away.
-        self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10)
+        self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10, is_shared=True)
 
     def workers(self) -> list[Node]:
         """Return the workers on which faults are possible; if there are none, all."""

@@ -93,7 +93,8 @@ def _read_source(context: str, environment: Environment) -> SourceSurvey:
         raise NotFound(error.what, evidence=error.evidence, todo=todo) from None
     login.begin()
     try:
-        api = environment.api_client(login.kubeconfig, timeout=survey.KUBELET_SECONDS)
+        timeout = survey.KUBELET_SECONDS
+        api = environment.api_client(login.kubeconfig, timeout=timeout, is_shared=True)
         return survey.read(api, context)
     except ApiUnavailable as error:
         raise KubedrillError(

@@ -24,8 +24,9 @@ class Api:
 
     allowed = True
 
-    def __init__(self, text: str, *, timeout: float) -> None:
+    def __init__(self, text: str, *, timeout: float, is_shared: bool) -> None:
         assert SERVER in text
+        assert is_shared
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         if not self.allowed:

@@ -228,7 +228,15 @@ def test_hints_that_change_nothing_are_kept(make: Make) -> None:
 class Nodes(FakeKube):
     """An API with three nodes."""
 
-    def __init__(self, text: str, *, timeout: float, unready: str = "", cordoned: str = "") -> None:
+    def __init__(
+        self,
+        text: str,
+        *,
+        timeout: float,
+        is_shared: bool = False,
+        unready: str = "",
+        cordoned: str = "",
+    ) -> None:
         super().__init__(text, timeout=timeout)
         self.unready = unready
         self.cordoned = cordoned
