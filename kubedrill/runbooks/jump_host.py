@@ -18,7 +18,7 @@ from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import STORES, stores_of
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.runbooks import ansible_call, placeholders, preparation, work
+from kubedrill.runbooks import placeholders, preparation, work
 from kubedrill.runbooks.ansible_call import FILES_DIR
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.files import KUBECONFIG
@@ -268,7 +268,7 @@ def list_host_names(loaded: LoadedRunbook) -> dict[str, str]:
 
 def _build_playbook_call(runbook: Runbook, loaded: LoadedRunbook) -> str:
     answer = [] if runbook.answer is None else [f"KUBEDRILL_ANSWER={runbook.answer}"]
-    environment = [*ansible_call.ENVIRONMENT, *answer]
+    environment = [*loaded.environment, *answer]
     return shlex.join(["env", *environment, *UNBUFFERED, "ansible-playbook", *loaded.arguments])
 
 

@@ -36,6 +36,7 @@ class LoadedRunbook:
         archives: pairs of a directory in the container, and a tar archive to unpack there.
         texts: further files, by their paths in the container.
         arguments: the arguments of `ansible-playbook`.
+        environment: the variables of `ansible-playbook`, each as NAME=VALUE.
         users: the accounts with which the runbook may log in to the nodes.
         made_groups: patterns for the names of the groups that `group_by` makes.
         notes: messages for the user about what was left out or replaced.
@@ -48,6 +49,7 @@ class LoadedRunbook:
     archives: Sequence[tuple[str, bytes]]
     texts: Mapping[str, str] = field(default_factory=dict)
     arguments: Sequence[str] = ()
+    environment: Sequence[str] = ansible_call.ENVIRONMENT
     users: Sequence[str] = ()
     made_groups: Sequence[str] = ()
     notes: Sequence[str] = ()
@@ -145,6 +147,7 @@ def load_playbook(
         ansible.archives,
         texts,
         arguments,
+        ansible.environment,
         users=files.list_users(runbook, also=users),
         made_groups=made_groups,
         notes=notes,

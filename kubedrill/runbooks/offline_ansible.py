@@ -92,12 +92,21 @@ class LoadedPlaybook:
     within_limit: list[str] | None = None
 
 
+@dataclass(frozen=True)
+class _SearchPaths:
+    """The directories in which Ansible looks, given the user's ansible.cfg."""
+
+    roles: list[str]
+    collections: list[str]
+
+
 class OfflineAnsible:
     """Loads one runbook in containers that have no network.
 
     Attributes:
         archives: the runbook's files and its requirements, as pairs of a directory in the container
             and a tar archive to unpack there.
+        environment: the variables with which Ansible must run, each as NAME=VALUE.
     """
 
     def __init__(self, docker: Docker, image: str, files: RunbookFiles, version: str) -> None:
@@ -106,6 +115,7 @@ class OfflineAnsible:
         self._image = image
         self._files = files
         self.archives = [("/", files.pack(FILES_DIR))]
+        self.environment: Sequence[str] = ENVIRONMENT
 
     def fetch_requirements(self) -> str:
         """Install the roles and collections of requirements.yml. Return the first error, or ''.
@@ -122,6 +132,7 @@ class OfflineAnsible:
                 texts[f"/build/{len(texts)}.yml"] = (content, 0o644)
         if not texts:
             return ""
+        self._extend_search_paths()
         result, archive = self._docker.run_once(
             self._image,
             ["env", "LANG=C.UTF-8", "GIT_TERMINAL_PROMPT=0", "sh", "-c", _INSTALL_SCRIPT],
@@ -134,6 +145,17 @@ class OfflineAnsible:
         errors = re.findall(r"(?m)^(?:ERROR!|\[ERROR\]:) (.*)", result.stdout)
         first_error = SECRETS.in_text(errors[0]) if errors else ""
         return printable(redaction.without_logins(first_error)[:200])
+
+    def _extend_search_paths(self) -> None:
+        """Append REQUIREMENTS_DIR: it is only a default, which a path in ansible.cfg replaces."""
+        paths = self._load("paths", _SearchPaths, [], {})
+        roles = dict.fromkeys([*paths.roles, f"{REQUIREMENTS_DIR}/roles"])
+        collections = dict.fromkeys([*paths.collections, f"{REQUIREMENTS_DIR}/collections"])
+        self.environment = (
+            *ENVIRONMENT,
+            f"ANSIBLE_ROLES_PATH={':'.join(roles)}",
+            f"ANSIBLE_COLLECTIONS_PATH={':'.join(collections)}",
+        )
 
     def read_inventory(self, arguments: Sequence[str], texts: Mapping[str, str]) -> UserInventory:
         """Return the inventory that `ansible-playbook` would use with these arguments."""
@@ -150,13 +172,13 @@ class OfflineAnsible:
         arguments: Sequence[str],
         texts: Mapping[str, str],
     ) -> _Result:
-        """Run the loader for `subject` ('inventory' or 'playbook'), and parse its result."""
+        """Run the loader for `subject` ('paths', 'inventory' or 'playbook'); parse its result."""
         texts = {**texts, _LOADER: read_asset("load.py")}
         generated_files = tar_of({path: (text.encode(), 0o644) for path, text in texts.items()})
         script = ["sh", "-c", _LOAD_SCRIPT, "sh", self._files.locate(), subject, *arguments]
         result, _ = self._docker.run_once(
             self._image,
-            ["env", *ENVIRONMENT, *script],
+            ["env", *self.environment, *script],
             host={"cap_drop": ["ALL"]},
             labels={TEMPORARY_LABEL: "ansible"},
             archives=[*self.archives, ("/", generated_files)],

@@ -6,7 +6,13 @@ tar --extract --file /build/programs.tar --directory / --keep-directory-symlink
 ldconfig
 site=/usr/lib/python3/dist-packages
 if [ -d /opt/python ]; then
-    ln -s /opt/python/bin/python3 /usr/bin/ansible-python
+    # Its OpenSSL looks for authorities in the directory where it was compiled.
+    cat >/usr/bin/ansible-python <<'SCRIPT'
+#!/bin/sh
+export SSL_CERT_FILE="${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}"
+exec /opt/python/bin/python3 "$@"
+SCRIPT
+    chmod 755 /usr/bin/ansible-python
     own_site=$(ansible-python -c 'import site; print(site.getsitepackages()[0])')
     # The distribution's libraries come last.
     echo $site >"$own_site/distribution.pth"
@@ -35,4 +41,6 @@ done
 mv /usr/bin/ansible-adhoc /usr/bin/ansible
 # The imports also compile these libraries.
 ansible-python -c 'import jmespath, jsonpatch, kubernetes, netaddr, resolvelib'
+ansible-python -c 'from ansible.module_utils.urls import make_context
+assert make_context().get_ca_certs(), "Ansible trusts no certificate authority"'
 LANG=C.UTF-8 ansible-playbook --version </dev/null

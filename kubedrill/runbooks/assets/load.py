@@ -4,7 +4,7 @@ kubedrill runs this script in a container without a network, to validate the use
 running it. No task is executed. A task is called "certain" if only a failure can keep it from
 running: it has no condition, is in no rescue block, and its play has hosts.
 
-Usage: load.py inventory|playbook RESULT_FILE ARGUMENTS_OF_ANSIBLE_PLAYBOOK...
+Usage: load.py paths|inventory|playbook RESULT_FILE ARGUMENTS_OF_ANSIBLE_PLAYBOOK...
 """
 
 import json
@@ -243,11 +243,17 @@ def _drop_needless_marks(value: Any, *, is_variable: bool = False) -> Any:
     }
 
 
+def _read(subject: str, arguments: list[str]) -> dict[str, Any]:
+    if subject == "paths":
+        return {"roles": constants.DEFAULT_ROLES_PATH, "collections": constants.COLLECTIONS_PATHS}
+    reader = AnsibleReader(arguments)
+    return reader.read_inventory() if subject == "inventory" else reader.read_playbook()
+
+
 def main(subject: str, result: str, *arguments: str) -> None:
-    """Write the inventory or playbook (`subject`), or Ansible's error, to the file `result`."""
+    """Write the search paths, the inventory or the playbook, or Ansible's error, to `result`."""
     try:
-        reader = AnsibleReader(list(arguments))
-        found = reader.read_inventory() if subject == "inventory" else reader.read_playbook()
+        found = _read(subject, list(arguments))
     except AnsibleError as error:
         found = {"error": _describe_error(error)}
     marked = json.loads(json.dumps(found, cls=AnsibleJSONEncoder, preprocess_unsafe=True))

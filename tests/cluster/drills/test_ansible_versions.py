@@ -5,8 +5,11 @@ Each version needs an image, so these tests are apart from test_loading_playbook
 
 from __future__ import annotations
 
+import gzip
+import hashlib
 import json
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -77,6 +80,65 @@ def test_a_repository_loads(tmp_path: Path, version: str) -> None:
     assert variables["url"] == "{{ a }}"
     assert variables["raw"] == {"__ansible_unsafe": "{{ b }}"}
     assert list(variables["token"]) == ["__ansible_vault"]
+
+
+def pack_requirements() -> bytes:
+    """Return a tar with the archives of a role and a collection, as Galaxy has them."""
+    tasks = b"- debug: {msg: from the %s}"
+    role = {"patch/meta/main.yml": b"dependencies: []", "patch/tasks/main.yml": tasks % b"role"}
+    content = tasks % b"collection"
+    listing = [{"name": ".", "ftype": "dir"}]
+    checksum = hashlib.sha256(content).hexdigest()
+    listing.append(
+        {"name": "roles/drain/tasks/main.yml", "ftype": "file", "chksum_sha256": checksum}
+    )
+    info = {"namespace": "team", "name": "ops", "version": "1.0.0", "dependencies": {}}
+    collection = {
+        "MANIFEST.json": json.dumps(
+            {"collection_info": info, "file_manifest_file": {"name": "FILES.json"}}
+        ).encode(),
+        "FILES.json": json.dumps({"files": listing}).encode(),
+        "roles/drain/tasks/main.yml": content,
+    }
+    archives = {}
+    for name, members in (("role", role), ("collection", collection)):
+        tar = tar_of({path: (data, 0o644) for path, data in members.items()})
+        archives[f"/galaxy/{name}.tar.gz"] = (gzip.compress(tar), 0o644)
+    return tar_of(archives)
+
+
+@each_version
+def test_requirements_are_found_beside_the_paths_of_ansible_cfg(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str
+) -> None:
+    run_once = Docker.run_once
+
+    def run_beside_galaxy(*arguments: Any, **keywords: Any) -> Any:
+        if keywords.get("fetch") == ansible_call.REQUIREMENTS_DIR:
+            keywords["archives"].append(("/", pack_requirements()))
+        return run_once(*arguments, **keywords)
+
+    monkeypatch.setattr(Docker, "run_once", run_beside_galaxy)
+    texts = {
+        "a.yml": "- {hosts: localhost, gather_facts: false, roles: [own, patch, team.ops.drain]}",
+        "ansible.cfg": "[defaults]\nroles_path = ./mine\ncollections_path = ./collections\n",
+        "mine/own/tasks/main.yml": "- debug: {msg: from the repository}",
+        "requirements.yml": "roles: [{name: patch, src: /galaxy/role.tar.gz}]\n"
+        "collections: [{name: /galaxy/collection.tar.gz, type: file}]",
+    }
+    loaded = load(tmp_path, version, texts)
+    generated = {path: (text.encode(), 0o644) for path, text in loaded.texts.items()}
+    command = ["env", f"--chdir={loaded.files.locate()}", *loaded.environment]
+    docker = Docker()
+    result, _ = docker.run_once(
+        ansible_image.ensure(docker, print, version),
+        [*command, "ansible-playbook", *loaded.arguments],
+        host={},
+        labels={TEMPORARY_LABEL: "test"},
+        archives=[*loaded.archives, ("/", tar_of(generated))],
+    )
+    for source in ("repository", "role", "collection"):
+        assert f"from the {source}" in result.stdout, result.output
 
 
 @each_version
