@@ -308,12 +308,14 @@ def _run_unpacking(
 def _write_record(docker: Docker, store: Store, build_id: str, node_image: str) -> None:
     """Mark a store as finished: first in its volume, then in this user's cache."""
     text = json.dumps({"build": build_id, "store": asdict(store)}, indent=1)
+    # Podman 5.4.0 and 5.4.1 hang after a copy into the volume of a container that has not started
+    # (containers/podman issue 25585). So the container's command copies the file.
     docker.run_once(
         node_image,
-        ["true"],
+        ["cp", f"/{FINISHED}", "/store/"],
         host={"binds": [f"{store.volume}:/store"]},
         labels={"kubedrill.builder": "record"},
-        archives=[("/store", tar_of({FINISHED: (text.encode(), 0o644)}))],
+        archives=[("/", tar_of({FINISHED: (text.encode(), 0o644)}))],
     )
     paths.write_atomically(_record_file(store.volume), text)
 

@@ -202,7 +202,7 @@ class Docker(ImageCalls):
             argv: replaces the entrypoint of the image.
             host: without a network_mode, the container has no network.
             archives: tars to unpack in the container before it starts: (directory, tar or open
-                file).
+                file). The directory must not be in a volume: that hangs Podman 5.4.
             fetch: a path to copy out of the container if the command succeeds.
             into: a file of this host that receives the file at `fetch`, which may be large.
             keep: a tag under which the container is saved as an image if the command succeeds.

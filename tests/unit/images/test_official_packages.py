@@ -118,7 +118,8 @@ class FakeEngine:
         if labels["kubedrill.builder"] == "record":
             volume, _, _ = host["binds"][0].partition(":")
             for folder, data in archives:
-                assert folder == "/store"
+                assert folder == "/", "a copy into a volume before the start hangs Podman 5.4"
+                assert list(argv) == ["cp", f"/{store.FINISHED}", "/store/"]
                 with tarfile.open(fileobj=io.BytesIO(cast("bytes", data))) as tar:
                     self.finished[volume] = tar.extractfile(store.FINISHED).read().decode()  # type: ignore[union-attr]
             return Result(
@@ -224,7 +225,8 @@ def test_store() -> None:
     argv = ["/bin/sh", "/fetch.sh", "/fetched", "", "kubernetes", version()]
     assert (node_image.rootfs_image(SUITE), argv) in engine.runs
     assert engine.runs[-2:] == [
-        (source(engine).node_name, argv) for argv in (["/pull.sh"], ["true"])
+        (source(engine).node_name, argv)
+        for argv in (["/pull.sh"], ["cp", "/finished.json", "/store/"])
     ]
     assert engine.loaded["build/pull"].decode().splitlines() == [*LISTED, flannel(), *VOLUMES]
     assert engine.loaded["build/sandbox-image"].decode() == PAUSE
