@@ -72,7 +72,17 @@ runs:
           refuse "a night takes none of filename, chart, values, from, checkup and rehearse: rehearse in another step"
         fi
         echo night=true >>"$GITHUB_OUTPUT"
+    # setup-python has no Python for Debian and most other systems.
+    - name: Look for the runner's Python
+      id: own
+      shell: bash
+      run: |
+        [ "${RUNNER_ENVIRONMENT:-}" != github-hosted ] || exit 0
+        if python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+          echo "python-path=$(command -v python3)" >>"$GITHUB_OUTPUT"
+        fi
     - id: python
+      if: ${{ !steps.own.outputs.python-path }}
       uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       with:
         python-version: "3.12"
@@ -81,29 +91,40 @@ runs:
       id: install
       shell: bash
       env:
-        PYTHON: ${{ steps.python.outputs.python-path }}
+        PYTHON: ${{ steps.own.outputs.python-path || steps.python.outputs.python-path }}
+        DOWNLOADED: ${{ steps.python.outputs.python-path }}
       run: |
-        "$PYTHON" -m venv "$RUNNER_TEMP/kubedrill"
-        "$RUNNER_TEMP/kubedrill/bin/pip" install --quiet "$GITHUB_ACTION_PATH"
-        echo "$RUNNER_TEMP/kubedrill/bin" >>"$GITHUB_PATH"
+        # That of setup-python finds its library by itself only on GitHub's runners (actions/setup-python issue 871).
+        start=(env)
+        [ -z "$DOWNLOADED" ] || start+=("LD_LIBRARY_PATH=${DOWNLOADED%/bin/*}/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}")
+        venv=$RUNNER_TEMP/kubedrill
+        "${start[@]}" "$PYTHON" -m venv "$venv"
+        "${start[@]}" "$venv/bin/pip" install --quiet "$GITHUB_ACTION_PATH"
+        # Later steps keep their own Python and libraries. They get kubedrill, and the kubectl that it may provide.
+        mkdir -p "$venv/command"
+        ln -sf ../bin/kubectl "$venv/command/kubectl"
+        printf '#!/usr/bin/env bash\nexec %s"$@"\n' "$(printf '%q ' "${start[@]}" "$venv/bin/kubedrill")" >"$venv/command/kubedrill"
+        chmod +x "$venv/command/kubedrill"
+        echo "$venv/command" >>"$GITHUB_PATH"
         echo "out=$(mktemp -d -p "$RUNNER_TEMP")" >>"$GITHUB_OUTPUT"
         # A saved build fits only the kubedrill that made it.
         cd "$GITHUB_ACTION_PATH"
         key=$(find images kubedrill -type f ! -name '*.pyc' -print0 | sort -z | xargs -0 sha256sum | sha256sum)
         echo "key=kubedrill-$RUNNER_OS-$RUNNER_ARCH-${key:0:16}" >>"$GITHUB_OUTPUT"
-    - name: Unload the AppArmor profile of MySQL
+    - name: Unload the AppArmor profiles that confine pods
       if: inputs.join != 'true'
       shell: bash
       env:
-        PROFILE: /etc/apparmor.d/usr.sbin.mysqld
+        PROFILES: /etc/apparmor.d/usr.sbin.mysqld /etc/apparmor.d/curl /etc/apparmor.d/wget
       run: |
-        # GitHub's Ubuntu images have MySQL, whose profile also confines /usr/sbin/mysqld in pods.
+        # A profile also confines the binary in pods. GitHub's images have MySQL, and Ubuntu confines curl since 25.10.
         # A hosted runner is discarded after the job. Any other machine must keep its profiles.
         [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ] || exit 0
-        [ -s "$PROFILE" ] || exit 0
-        if ! sudo -n apparmor_parser --remove "$PROFILE"; then
-          echo "::warning title=kubedrill::Could not unload $PROFILE; MySQL in pods may fail"
-        fi
+        for profile in $PROFILES; do
+          if [ -s "$profile" ] && ! sudo -n apparmor_parser --remove "$profile"; then
+            echo "::warning title=kubedrill::Could not unload $profile; its binary may fail in pods"
+          fi
+        done
 
     # A rehearsal.
     - name: Name the application

@@ -36,7 +36,7 @@ case $2 in
 esac
 """
 NAME = "Name the application"
-UNLOAD = "Unload the AppArmor profile of MySQL"
+UNLOAD = "Unload the AppArmor profiles that confine pods"
 # The fixture that builds actionlint. Test modules cannot import each other.
 actionlint = runpy.run_path(str(Path(__file__).with_name("test_workflow_files.py")))["actionlint"]
 
@@ -204,7 +204,7 @@ def unload(directory: Path, runner: str, *, has_profile: bool = True, status: in
     (directory / "sudo").chmod(0o755)
     if has_profile:
         (directory / "profile").write_text("/usr/sbin/mysqld {}")
-    return run(UNLOAD, directory, RUNNER_ENVIRONMENT=runner, PROFILE="profile")
+    return run(UNLOAD, directory, RUNNER_ENVIRONMENT=runner, PROFILES="missing profile")
 
 
 @pytest.mark.parametrize("status", [0, 254])
@@ -213,7 +213,8 @@ def test_a_hosted_runner_unloads_the_profile_and_goes_on(tmp_path: Path, status:
     assert result.status == 0
     assert (tmp_path / "calls").read_text() == "-n apparmor_parser --remove profile\n"
     assert ("::warning" in result.stdout) is bool(status)
-    assert STEPS[UNLOAD]["env"] == {"PROFILE": "/etc/apparmor.d/usr.sbin.mysqld"}
+    profiles = STEPS[UNLOAD]["env"]["PROFILES"].split()
+    assert {"/etc/apparmor.d/usr.sbin.mysqld", "/etc/apparmor.d/curl"} <= set(profiles)
     assert list(STEPS).index(UNLOAD) < list(STEPS).index("Rehearse")
 
 

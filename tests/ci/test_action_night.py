@@ -214,3 +214,15 @@ def test_a_rehearsal_takes_no_step_of_a_night(github: FakeGitHub) -> None:
     assert job.has_passed
     assert job.ran[-4:] == ["Rehearse", "Write the summary", "Upload the report", "Verdict"]
     assert [artifact.name for artifact in github.artifacts] == ["rehearsal"]
+
+
+@pytest.mark.parametrize("has_python", [True, False])
+def test_it_installs_itself_on_a_runner_of_ones_own(github: FakeGitHub, has_python: bool) -> None:
+    github.has_python = has_python
+    job = run_alone(github, 1)
+    assert job.has_passed, job.log
+    assert (github.directory / "tools").exists() is not has_python
+    # Each later step finds the command here, and has no LD_LIBRARY_PATH.
+    commands = Path((github.directory / "temp" / "path").read_text().strip())
+    assert shell.run([str(commands / "kubedrill"), "-c"], check=False).status == 0
+    assert not (commands / "pip").exists()

@@ -30,7 +30,12 @@ TOKEN = "the-token-of-the-job"
 CANCELLED = 130
 _OPERATORS = {"&&": " and ", "||": " or ", "!": " not ", "!=": "!="}
 # Stands for Python. Its venv has a pip that does nothing, so PATH decides which kubedrill runs.
-_PYTHON = '#!/bin/sh\nmkdir -p "$3/bin" && ln -sf /bin/true "$3/bin/pip"\n'
+_PYTHON = """#!/bin/sh
+{check}
+[ "$1" != -c ] || exit 0
+mkdir -p "$3/bin" && ln -sf "$0" "$3/bin/kubedrill"
+printf '#!/bin/sh\\n%s\\n' '{check}' >"$3/bin/pip" && chmod +x "$3/bin/pip"
+"""
 
 
 def evaluate(expression: str, context: Mapping[str, Any]) -> Any:
@@ -77,12 +82,14 @@ class FakeGitHub:
     Args:
         programs: a directory that comes first in each job's PATH.
         run: the number of the current run of the workflow.
+        has_python: whether the runner's own python3 is new enough.
     """
 
     directory: Path
     programs: Path
     run: int = 1
     may_read_actions: bool = True
+    has_python: bool = False
     artifacts: list[StoredArtifact] = field(default_factory=list)
     caches: dict[str, Path] = field(default_factory=dict)
 
@@ -114,10 +121,11 @@ class FakeGitHub:
         }
         for name, declared in ACTION["inputs"].items():
             context[f"inputs.{name}"] = expand(inputs.get(name, declared["default"]), context)
+        own_python = self._write_python("usr", check="" if self.has_python else "exit 1")
         job = FinishedJob()
         with self._serving_api() as address:
             variables = {
-                "PATH": f"{self.programs}:{os.environ['PATH']}",
+                "PATH": f"{own_python.parent}:{self.programs}:{os.environ['PATH']}",
                 "RUNNER_TEMP": str(temp),
                 "RUNNER_ENVIRONMENT": "self-hosted",
                 "GITHUB_ACTION_PATH": str(paths.repository()),
@@ -170,10 +178,10 @@ class FakeGitHub:
     def _use(self, action: str, given: Mapping[str, str]) -> dict[str, str]:
         match action:
             case "actions/setup-python":
-                python = self.directory / "python"
-                python.write_text(_PYTHON)
-                python.chmod(0o755)
-                return {"python-path": str(python)}
+                # Outside GitHub's own runners, this Python does not find its library by itself.
+                library = self.directory / "tools" / "lib"
+                check = f'[ "${{LD_LIBRARY_PATH%%:*}}" = {library} ] || exit 127'
+                return {"python-path": str(self._write_python("tools", check))}
             case "actions/cache/restore":
                 return self._restore(given)
             case "actions/cache/save":
@@ -186,6 +194,14 @@ class FakeGitHub:
             case _:
                 assert action == "github/codeql-action/upload-sarif"
         return {}
+
+    def _write_python(self, prefix: str, check: str) -> Path:
+        """Write a fake of Python, which first runs the line `check`."""
+        python = self.directory / prefix / "bin" / "python3"
+        python.parent.mkdir(parents=True, exist_ok=True)
+        python.write_text(_PYTHON.format(check=check))
+        python.chmod(0o755)
+        return python
 
     def _store(self, path: Path) -> Path:
         """Copy a file, or the content of a directory, into a new directory."""
