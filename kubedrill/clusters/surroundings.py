@@ -23,10 +23,11 @@ from kubedrill.images import build
 from kubedrill.kube import subnets
 from kubedrill.providers import record, way
 from kubedrill.providers.base import Provider
-from kubedrill.providers.docker import daemon_host, ports, trial
+from kubedrill.providers.docker import daemon_host, host_bridges, ports, trial
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.vagrant import virtualbox
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
 _ALLOW_PRIVILEGED = "allow them in its policy, or use another host: export DOCKER_HOST=ADDRESS"
@@ -49,6 +50,21 @@ def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> No
             evidence=[refusal],
             todo=[_ALLOW_PRIVILEGED],
         )
+
+
+def require_bridge_filter(
+    docker: Docker, spec: ClusterSpec, missing: frozenset[str], console: Reporter
+) -> None:
+    """Load br_netfilter if the nodes are containers with flannel. Raise if that fails."""
+    if not spec.kind.shares_kernel or spec.network != "flannel" or dry_run.is_on():
+        return
+
+    def ensure_image() -> str:
+        image = daemon_host.find_image(docker, daemon_host.NODE_SYSTEM_PREFIXES)
+        return image or build.ensure_base(docker, console.say)
+
+    host = read_docker_host(docker, spec)
+    host_bridges.require_bridge_filter(docker, host, ensure_image, missing)
 
 
 def ensure_inspection_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:

@@ -20,13 +20,15 @@ PROFILES_DIRECTORY = Path("/sys/kernel/security/apparmor/policy/profiles")
 # Writing a profile's name to this file unloads the profile. The advice uses this file because
 # `apparmor_parser --remove` needs the profile's source file, which may be gone.
 UNLOAD_FILE = "/sys/kernel/security/apparmor/.remove"
-# Servers that run in pods and have a profile in a distribution. Profiles that a stock host
-# enforces, such as those of rsyslogd and chronyd, are left out: everybody would get the warning.
-SERVERS = ("clamd", "mariadbd", "mysqld", "named", "php-fpm", "slapd", "squid", "unbound")
+# Binaries that pods often run, and that have a profile in a distribution. Those that pods seldom
+# run, such as rsyslogd and chronyd, are left out: everybody would get the warning.
+_SERVERS = ("clamd", "mariadbd", "mysqld", "named", "php-fpm", "slapd", "squid", "unbound")
+# Init containers, hooks and probes run these. Ubuntu confines curl since 25.10.
+_CLIENTS = ("curl", "wget")
 
 
-def confined_servers() -> tuple[str, ...]:
-    """Return the names of the profiles that this host enforces on one of SERVERS."""
+def list_confining_profiles() -> tuple[str, ...]:
+    """Return the names of the profiles that this host enforces on binaries of pods."""
     names = []
     try:
         profiles = list(PROFILES_DIRECTORY.iterdir())
@@ -39,7 +41,7 @@ def confined_servers() -> tuple[str, ...]:
         except OSError:  # the profile was unloaded meanwhile
             continue
         # A profile is named after its binary, with or without the directory.
-        if mode in ("enforce", "kill") and _binary_of(name) in SERVERS:
+        if mode in ("enforce", "kill") and _binary_of(name) in (*_SERVERS, *_CLIENTS):
             names.append(name)
     return tuple(sorted(names))
 
@@ -48,14 +50,14 @@ def build_findings(profiles: Sequence[str]) -> list[DoctorFinding]:
     """Return a list with the warning about these profiles; an empty list if there are none."""
     if not profiles:
         return []
-    servers = ", ".join(_binary_of(name) for name in profiles)
+    binaries = ", ".join(_binary_of(name) for name in profiles)
     commands = "; ".join(
         f"printf {shlex.quote(name)} | sudo tee {UNLOAD_FILE}" for name in profiles
     )
     summary = f"confines {', '.join(profiles)} in pods too"
     consequence = (
         "such pods may fail with 'Permission denied'; to unload until the next boot, "
-        f"which leaves your machine's own {servers} unconfined: {commands}"
+        f"which leaves your machine's own {binaries} unconfined: {commands}"
     )
     return [DoctorFinding("AppArmor", summary, "warn", consequence)]
 

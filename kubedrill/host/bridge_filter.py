@@ -10,5 +10,9 @@ from __future__ import annotations
 # Exists once the kernel has the module.
 SWITCHES = "/proc/sys/net/bridge"
 _SWITCH_OFF = f"echo 0 | tee {SWITCHES}/bridge-nf-call-* >/dev/null"
-# If somebody else has loaded the module, the host's switches are theirs.
-LOAD = ("sh", "-c", f"[ -e {SWITCHES} ] || {{ modprobe br_netfilter && {_SWITCH_OFF}; }}")
+# modprobe needs the host's /lib/modules, which docker:dind lacks. A request for an unknown
+# interface makes the kernel run the host's own modprobe for that name (dev_load, in net/core).
+_LOAD = f"modprobe br_netfilter || ip link show br_netfilter 2>/dev/null; [ -e {SWITCHES} ]"
+# Fails if the module is still missing. If somebody else has loaded it, the switches are theirs.
+LOAD = ("sh", "-c", f"[ -e {SWITCHES} ] || {{ {_LOAD} && {_SWITCH_OFF}; }}")
+LOAD_HINT = "run on the host of the nodes, which in CI is the runner: sudo modprobe br_netfilter"

@@ -11,7 +11,7 @@ from typing import Any
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, DaemonUnavailable
-from kubedrill.host import apparmor, prerequisites
+from kubedrill.host import apparmor, bridge_filter, prerequisites
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -22,7 +22,14 @@ from kubedrill.host.capacity import (
     inotify_for_cluster,
     is_too_low,
 )
-from kubedrill.host.docker import base_images, docker_check, docker_socket, engine
+from kubedrill.host.docker import (
+    base_images,
+    docker_check,
+    docker_socket,
+    engine,
+    firewalld,
+    podman,
+)
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.host.finding import DoctorFinding as DoctorFinding
@@ -61,9 +68,11 @@ class Facts:
         official: the sites of official Kubernetes packages that are unreachable. None if that was
             not tried.
         unwritable: a description of each of kubedrill's directories that cannot be written.
-        confined: enforced AppArmor profiles that would also confine servers in pods. Empty if
+        confined: enforced AppArmor profiles that would also confine binaries in pods. Empty if
             Docker runs on another host.
         uses_virtualbox: whether the setting `vm.driver: auto` selects VirtualBox.
+        has_bridge_filter: whether br_netfilter is loaded on the host of the nodes.
+        firewalld_rejects_pods: whether firewalld runs beside Podman, and distrusts its bridges.
     """
 
     docker: Mapping[str, Any] | None
@@ -87,6 +96,8 @@ class Facts:
     base_image: str | None = None
     confined: tuple[str, ...] = ()
     uses_virtualbox: bool = False
+    has_bridge_filter: bool = True
+    firewalld_rejects_pods: bool = False
 
     @property
     def lacks_base_image(self) -> bool:
@@ -146,6 +157,7 @@ def collect_facts(
     missing_capabilities = _find_missing_capabilities(docker_host)
     # This host's apt archive matters only to mmdebstrap, the fallback without a base image.
     should_try_apt = network and not base_image and shutil.which("apt-cache")
+    is_local_podman = docker_host.is_local and podman.is_podman(info or {})
 
     return Facts(
         docker=info,
@@ -167,8 +179,10 @@ def collect_facts(
         root=host.is_root(),
         unwritable=system_errors.describe_unwritable_directories(),
         base_image=base_image,
-        confined=apparmor.confined_servers() if docker_host.is_local else (),
+        confined=apparmor.list_confining_profiles() if docker_host.is_local else (),
         uses_virtualbox=vm_drivers.resolve_driver("auto") == vm_drivers.VIRTUALBOX,
+        has_bridge_filter=docker_host.has(bridge_filter.SWITCHES),
+        firewalld_rejects_pods=is_local_podman and firewalld.distrusts_podman(),
     )
 
 
@@ -208,9 +222,12 @@ def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Docto
         _kvm_row(facts),
         _vms_row(facts),
     ]
-    # AppArmor matters only if the nodes are containers on this host's kernel.
+    # These matter only if the nodes are containers on this host's kernel.
     if spec.kind.shares_kernel:
+        findings += _bridge_filter_rows(spec, facts)
         findings += apparmor.build_findings(facts.confined)
+        if facts.firewalld_rejects_pods:
+            findings.append(firewalld.WARNING)
     return [*findings, _go_row(facts), _mmdebstrap_row(facts), *_source_rows(facts)]
 
 
@@ -318,6 +335,24 @@ def _kernel_row(spec: ClusterSpec, features: Sequence[Feature]) -> DoctorFinding
     if "nfqueue" in absent:
         consequence += ", and network policies are not enforced"
     return DoctorFinding("kernel", summary, "warn", consequence)
+
+
+def _bridge_filter_rows(spec: ClusterSpec, facts: Facts) -> list[DoctorFinding]:
+    """Return a row if flannel needs br_netfilter, and `up` may be unable to load it."""
+    name = "br_netfilter"
+    if facts.has_bridge_filter or spec.network != "flannel":
+        return []
+    states = {feature.name: feature.state for feature in facts.features}
+    if states.get(name) == "absent":
+        advice = f"install the kernel's modules; then {bridge_filter.LOAD_HINT}"
+        return [DoctorFinding(name, "flannel needs it, and the kernel lacks it", "fail", advice)]
+    if "SYS_MODULE" in (facts.missing_capabilities or ()):
+        summary = f"flannel needs it, and {engine.name()} may not load it"
+        return [DoctorFinding(name, summary, "fail", bridge_filter.LOAD_HINT)]
+    if states.get(name) == "present":
+        return []
+    advice = f"`up` tries to load it; if that fails, {bridge_filter.LOAD_HINT}"
+    return [DoctorFinding(name, "flannel needs it, and it is not loaded", "warn", advice)]
 
 
 def _needed_kernel_features(spec: ClusterSpec) -> set[str]:

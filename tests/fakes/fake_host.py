@@ -13,7 +13,7 @@ import pytest
 
 from kubedrill.clusters import cluster, surroundings
 from kubedrill.clusters.node_builds import NodeBuilds
-from kubedrill.host import facts
+from kubedrill.host import bridge_filter, facts
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.images.build import Built
 from kubedrill.images.nodes.store import Store
@@ -32,6 +32,10 @@ class FakeHost(DockerHost):
     available_mib: int = _PLENTY_MIB
     routes: tuple[str, ...] = ()
     resolvers: tuple[str, ...] = ("192.0.2.53",)
+    paths: tuple[str, ...] = (bridge_filter.SWITCHES,)
+
+    def has(self, path: str) -> bool:
+        return path in self.paths
 
     def memory(self) -> facts.Memory:
         return facts.Memory(_PLENTY_MIB, self.available_mib)

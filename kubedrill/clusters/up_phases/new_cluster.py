@@ -46,6 +46,7 @@ def fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> Clu
             "kubedrill build --load FILE"
         )
     surroundings.require_memory_and_disk(platform.docker, spec, built=is_built)
+    surroundings.require_bridge_filter(platform.docker, spec, platform.missing, console)
     docker_host = surroundings.read_docker_host(platform.docker, spec)
     return surroundings.with_free_subnets(spec, console, docker_host)
 

@@ -100,7 +100,7 @@ class DockerHost:
         return kernel.kernel_features() if self.is_local else kernel.features_in_copy(self.proc)
 
     def has(self, path: str) -> bool:
-        """Return whether the host has a path: /lib/modules, /dev/mapper or /dev/kmsg."""
+        """Return whether the host has a path. Of a remote host, only the copied ones are known."""
         return (self.files / path.lstrip("/")).exists()
 
     def words(self) -> str:

@@ -10,16 +10,15 @@ from collections.abc import Callable, Sequence
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, prerequisites
 from kubedrill.host.prerequisites import Prerequisite, path_exists, program_path
-from kubedrill.host.vms import libvirtd, vm_drivers
+from kubedrill.host.vms import libvirtd, vagrant_version, vm_drivers
 from kubedrill.host.vms.vm_drivers import VIRTUALBOX
 from kubedrill.system import dry_run, shell
 
 _LIBVIRT_DRIVER = "auto"
+_NO_VMS = "this machine cannot run VMs"
 
 # Advice for distributions that do not package Vagrant. kubedrill works with any installed Vagrant.
-INSTALL_VAGRANT_HINT = (
-    "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install"
-)
+INSTALL_VAGRANT_HINT = vagrant_version.INSTALL_HINT
 _RUN_AGAIN_HINT = "then run again: kubedrill setup --provider vagrant"
 NO_VAGRANT_PACKAGE_HINTS = (
     INSTALL_VAGRANT_HINT,
@@ -80,7 +79,7 @@ def why_unavailable(
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
-    """Return why apt cannot install what VMs need. Ubuntu 24.04 lacks Vagrant, for example.
+    """Return why apt cannot provide what VMs need: Vagrant may be missing there, or too old.
 
     Args:
         missing: returns the packages that this host lacks.
@@ -88,6 +87,8 @@ def why_unavailable(
     Returns:
         The reason, or '' if no obstacle is known.
     """
+    if _driver_to_set_up() == VIRTUALBOX and (too_old := vagrant_version.why_too_old(run)):
+        return too_old
     missing_names = [prerequisite.package for prerequisite in missing()]
     if not missing_names:
         return ""
@@ -129,6 +130,8 @@ def setup(
         packages_line = _install_packages(
             missing_packages, run, is_root=root, has_apt=has_apt, hints_if_not_offered=hints
         )
+    elif uses_virtualbox and (too_old := vagrant_version.why_too_old(run)):
+        raise MissingPrerequisite(_NO_VMS, evidence=[too_old], todo=_HINTS_WITH_VIRTUALBOX)
     else:
         packages_line = "packages for VMs: nothing is missing"
 
@@ -165,9 +168,7 @@ def _install_packages(
         prerequisites.run_apt((*prerequisites.APT, "update"), run)
     obstacle = why_unavailable(missing=lambda: packages, run=run, has_apt=has_apt)
     if obstacle:
-        raise MissingPrerequisite(
-            "this machine cannot run VMs", evidence=[obstacle], todo=hints_if_not_offered
-        )
+        raise MissingPrerequisite(_NO_VMS, evidence=[obstacle], todo=hints_if_not_offered)
     if not may_install:
         raise _build_install_error(packages, has_apt=has_apt)
     prerequisites.run_apt((*prerequisites.INSTALL, *names), run)

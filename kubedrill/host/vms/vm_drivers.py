@@ -10,7 +10,7 @@ from pathlib import Path
 
 from kubedrill.errors import CommandFailed, DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
-from kubedrill.host.vms import kvm_probe, libvirtd
+from kubedrill.host.vms import kvm_probe, libvirtd, vagrant_version
 from kubedrill.system import shell
 
 VIRTUALBOX = "virtualbox"
@@ -58,6 +58,8 @@ def require(driver: str) -> None:
                 evidence=["there is no command 'VBoxManage'"],
                 todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_RUN_SETUP_HINT}"],
             )
+        if too_old := vagrant_version.why_too_old():
+            raise MissingPrerequisite(too_old, todo=[vagrant_version.INSTALL_HINT])
     elif not libvirtd.responds():
         raise DaemonUnavailable(
             f"libvirt does not respond, and the cluster needs it (vm.driver: {driver})",

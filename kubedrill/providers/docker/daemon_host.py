@@ -21,7 +21,8 @@ from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 
 # kubedrill's own images that contain a shell, smallest first. Any of them can run the script below.
-_IMAGE_PREFIXES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
+NODE_SYSTEM_PREFIXES = ("kubedrill/rootfs:", "kubedrill/node:")
+_IMAGE_PREFIXES = ("kubedrill/workshop:", *NODE_SYSTEM_PREFIXES)
 # Directory in the container that collects the copies of the host's files.
 _COPIES = "/copies"
 # Mount of the host's kernel modules. Docker Desktop lets containers mount only some paths of its
@@ -42,7 +43,7 @@ set -eu
 copy() {{ mkdir -p "{_COPIES}${{2%/*}}"; cat "$1" >"{_COPIES}$2"; }}
 for file in /proc/meminfo /proc/stat /proc/modules /proc/net/route /proc/net/fib_trie /proc/sys/kernel/cap_last_cap \\
     /proc/config.gz /proc/sys/fs/inotify/max_user_* /etc/resolv.conf /sys/class/net/*/mtu \\
-    /sys/fs/cgroup/cgroup.controllers; do
+    /sys/fs/cgroup/cgroup.controllers /proc/sys/net/bridge/bridge-nf-call-iptables; do
     [ ! -e "$file" ] || copy "$file" "$file"
 done
 for status in /proc/[0-9]*/status; do
@@ -73,7 +74,7 @@ def is_remote(docker: Docker) -> bool:
 
 def has_image(docker: Docker) -> bool:
     """Return whether Docker has an image with which its host can be inspected."""
-    return _find_image(docker) is not None
+    return find_image(docker) is not None
 
 
 @functools.cache
@@ -87,7 +88,7 @@ def inspect_host(docker: Docker) -> DockerHost:
     """
     if not is_remote(docker):
         return DockerHost()
-    image = _find_image(docker)
+    image = find_image(docker)
     if image is None:
         raise KubedrillError(
             f"{engine.name()} has no image to inspect its host with", todo=["run: kubedrill build"]
@@ -144,12 +145,12 @@ def node_privileges(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     return isolation.node_privileges(missing)
 
 
-def _find_image(docker: Docker) -> str | None:
+def find_image(docker: Docker, prefixes: tuple[str, ...] = _IMAGE_PREFIXES) -> str | None:
     """Return the tag of the smallest kubedrill image that has a shell; None if there is none."""
     tags: list[str] = []
     for image in docker.images():
         tags += image.get("RepoTags") or ()
-    for prefix in _IMAGE_PREFIXES:
+    for prefix in prefixes:
         for tag in tags:
             if tag.startswith(prefix):
                 return tag

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-from pathlib import Path
+from collections.abc import Callable
 
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import bridge_filter
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers.docker import daemon_host, isolation
@@ -14,27 +14,42 @@ from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 _MODULES = "/lib/modules"
 
 
-def protect(docker: Docker, node_image: str, root: Path = Path("/")) -> None:
-    """Load the module if this machine runs Docker and lacks it. Call this before a node starts.
-
-    Args:
-        root: the directory that has this machine's /proc and /lib.
-    """
-    host = DockerHost(root)
-    if host.has(bridge_filter.SWITCHES) or not host.has(_MODULES):
-        return
+def protect(docker: Docker, node_image: str) -> None:
+    """Load the module if Docker's host lacks it. Call this before a node starts."""
     # If this fails, the node tries to load the module, and `doctor` says why it is missing.
     with contextlib.suppress(KubedrillError):
-        if daemon_host.is_remote(docker):
-            return
-        host_config = {
-            **isolation.HOST_NETWORK,
-            "privileged": True,
-            "binds": [f"{_MODULES}:{_MODULES}:ro"],
-        }
-        docker.run_once(
-            node_image,
-            bridge_filter.LOAD,
-            host=host_config,
-            labels={TEMPORARY_LABEL: "bridge-filter"},
+        host = daemon_host.inspect_host(docker)
+        require_bridge_filter(docker, host, lambda: node_image, frozenset())
+
+
+def require_bridge_filter(
+    docker: Docker, host: DockerHost, ensure_image: Callable[[], str], missing: frozenset[str]
+) -> None:
+    """Load the module if Docker's host lacks it. Raise if that fails.
+
+    Args:
+        ensure_image: returns an image with the nodes' operating system.
+        missing: the capabilities that Docker lacks.
+    """
+    if host.has(bridge_filter.SWITCHES):
+        return
+    host_config = {
+        **daemon_host.node_privileges(docker, missing),
+        **isolation.HOST_NETWORK,
+        "binds": [f"{_MODULES}:{_MODULES}:ro"] if host.has(_MODULES) else [],
+    }
+    result, _ = docker.run_once(
+        ensure_image(),
+        bridge_filter.LOAD,
+        host=host_config,
+        labels={TEMPORARY_LABEL: "bridge-filter"},
+    )
+    if result.status != 0:
+        raise MissingPrerequisite(
+            "flannel needs the kernel module br_netfilter, which could not be loaded; "
+            "nothing was created",
+            evidence=result.output.splitlines()[-3:],
+            todo=[bridge_filter.LOAD_HINT],
         )
+    # The copies of a remote host's files are outdated now.
+    daemon_host.inspect_host.cache_clear()

@@ -51,6 +51,12 @@ def test_mysql_gets_a_warning_with_the_command_of_the_manual_and_its_cost(loaded
     assert command in (paths.repository() / "docs" / "troubleshooting.md").read_text()
 
 
+def test_the_stock_profile_of_curl_gets_a_warning(loaded: Path) -> None:
+    load(loaded, "curl")
+    (row,) = rows()
+    assert row.follows.endswith("printf curl | sudo tee /sys/kernel/security/apparmor/.remove")
+
+
 def test_all_servers_share_one_row(loaded: Path) -> None:
     for name in ("named", "/usr/sbin/slapd", "docker-default"):
         load(loaded, name)
@@ -77,7 +83,7 @@ def test_a_host_without_loaded_profiles_gets_no_warning() -> None:
 def test_a_profile_that_vanishes_hides_no_other(loaded: Path) -> None:
     (load(loaded, "named") / "mode").unlink()
     load(loaded, MYSQL)
-    assert apparmor.confined_servers() == (MYSQL,)
+    assert apparmor.list_confining_profiles() == (MYSQL,)
 
 
 def test_nodes_in_vms_get_no_warning(loaded: Path) -> None:

@@ -28,6 +28,7 @@ def engine(tmp_path: Path) -> Mock:
     (tmp_path / "file").touch()
     made = Mock(spec=Docker)
     made.info.return_value = {}
+    made.run_once.return_value = (Mock(status=0), b"")  # on a host without br_netfilter
     for listing in (made.bridges, made.containers, made.volumes):
         listing.return_value = []
     return made
