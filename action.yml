@@ -119,7 +119,11 @@ runs:
       run: |
         if [ -n "$FROM" ] && [ "$FROM" = "$BASE" ]; then
           # A checkout has only the commit under test.
-          refuse() { echo "::error title=kubedrill::$1, or give the old version in 'from'"; exit 2; }
+          refuse() {
+            local line=${1//[[:cntrl:]]/ } # it may hold a path
+            echo "::error title=kubedrill::${line//%/%25}, or give the old version in 'from'"
+            exit 2
+          }
           git cat-file -e "$BASE" 2>/dev/null || git fetch --quiet --depth=1 origin "$BASE" ||
             refuse "Could not fetch the base $BASE. Check out with 'fetch-depth: 0'"
           export GIT_LITERAL_PATHSPECS=1

@@ -21,6 +21,7 @@ from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
 from kubedrill.system.masking.masks import SECRETS
+from kubedrill.terminal import tables
 from kubedrill.terminal.console import Console, several
 
 # The maximum length of a reason in the summary, in characters. The full reason is printed above the
@@ -152,17 +153,15 @@ def register(config: pytest.Config, plugin: Summary) -> None:
 
 def format_summary(lines: Sequence[DrillOutcome]) -> list[str]:
     """Return the summary: a line for each drill, then the number of drills with each verdict."""
-    name_width = max(len(outcome.drill) for outcome in lines)
-    verdict_width = max(len(outcome.verdict) for outcome in lines)
-    rows = []
+    rows: list[Sequence[str]] = []
     for outcome in lines:
         duration = "" if outcome.seconds is None else f"{outcome.seconds:.0f} s"
-        columns = f"{outcome.drill:{name_width}}  {outcome.verdict:{verdict_width}}  {duration:>6}"
-        rows.append(f"{columns}  {_describe_details(outcome)}".rstrip())
-        rows += [f"    {note}" for note in outcome.notes]
+        details = f"{duration:>6}  {_describe_details(outcome)}"
+        rows.append([outcome.drill, outcome.verdict, details])
+        rows += [[f"    {note}"] for note in outcome.notes]
     counts = Counter(outcome.verdict for outcome in lines)
     totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
-    return [*rows, f"{several(len(lines), 'drill')}: {totals}"]
+    return [*tables.align(rows), f"{several(len(lines), 'drill')}: {totals}"]
 
 
 def _describe_details(outcome: DrillOutcome) -> str:

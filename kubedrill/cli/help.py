@@ -1,4 +1,7 @@
-"""Build the texts of `kubedrill --help` and `kubedrill COMMAND --help`."""
+"""Build the texts of `kubedrill --help` and `kubedrill COMMAND --help`.
+
+The columns are padded here: importing rich's tables would add 30 ms to the 230 ms of a help.
+"""
 
 from __future__ import annotations
 

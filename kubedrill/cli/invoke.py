@@ -21,6 +21,7 @@ from kubedrill.cli.invoke_flags import RefusedLine
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import outcomes
 from kubedrill.system import endings
+from kubedrill.system.masking.controls import for_display
 
 
 def _parse_tasks(self: Program) -> None:
@@ -28,7 +29,7 @@ def _parse_tasks(self: Program) -> None:
     try:
         _parse_and_check(self)
     except ParseError as error:
-        raise Exit(str(error), code=outcomes.EXIT_STATUS[outcomes.ERROR]) from None
+        raise Exit(for_display(str(error)), code=outcomes.EXIT_STATUS[outcomes.ERROR]) from None
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
 

@@ -12,6 +12,7 @@ from kubedrill.course import catalogue, curriculum, exam, pages, practice, regre
 from kubedrill.course.catalogue import expand_node_names
 from kubedrill.course.exam import Exam
 from kubedrill.course.pages import format_duration
+from kubedrill.terminal import tables
 from kubedrill.terminal.hints import name_flag
 
 _TEXTS = {
@@ -126,7 +127,7 @@ def format_handing_in(open_exam: Exam, language: str) -> str:
 
 def format_verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator[str]:
     """Yield the verdict and the points of each task, and below it each check that failed."""
-    width = max(len(grade["name"]) for grade in result["tasks"])
+    rows = []
     for number, grade in enumerate(result["tasks"], 1):
         score = grade["score"]
         points = grade["points"]
@@ -137,13 +138,14 @@ def format_verdicts(result: Mapping[str, Any], cluster: str, language: str) -> I
         else:
             verdict = "FAIL"
         points_text = _TEXTS[language]["points"].format(round(score, 1), round(points, 1))
-        yield f"{verdict}  {number:>2}. {grade['name']:<{width}}  {points_text}"
+        rows.append([verdict, f"{number:>2}. {grade['name']}", points_text])
         translations = _translate_checks(grade["name"], cluster, language)
         for check in grade["checks"]:
             if not check["passed"]:
                 expectation = translations.get(check["says"], check["says"])
                 for line in pages.format_failure(expectation, check["seen"], language):
-                    yield f"          {line}"
+                    rows.append([f"          {line}"])
+    yield from tables.align(rows)
 
 
 def _translate_checks(lab: str, cluster: str, language: str) -> dict[str, str]:

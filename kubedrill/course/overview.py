@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from kubedrill.course import curriculum, pages, study
 from kubedrill.course.catalogue import CourseLab
+from kubedrill.terminal import tables
 from kubedrill.terminal.hints import name_flag
-from kubedrill.terminal.terminal_text import width_of
 
 # The argument of `kubedrill course` that lists the lessons.
 LESSONS_ARGUMENT = "lessons"
@@ -107,7 +107,7 @@ def _format_progress(
 ) -> Iterator[str]:
     """Yield a line with a progress bar for each domain."""
     domains = curriculum.domains().values()
-    width = max(width_of(domain.title[language]) for domain in domains)
+    rows = []
     for domain in domains:
         domain_labs = [lab.name for lab in labs if lab.domain.name == domain.name]
         solved_count = sum(name in solved for name in domain_labs)
@@ -115,11 +115,11 @@ def _format_progress(
         if solved_count:
             filled = max(filled, 1)  # even a single solved lab must be visible
         bar = ("#" * filled).ljust(_BAR_WIDTH, ".")
-        title = pages.pad_to_width(domain.title[language], width)
         progress = _TEXTS[language]["progress"].format(
             solved_count, len(domain_labs), domain.weight
         )
-        yield f"{title}  [{bar}] {progress}"
+        rows.append((domain.title[language], f"[{bar}] {progress}"))
+    yield from tables.align(rows)
 
 
 def format_labs_page(

@@ -9,9 +9,9 @@ from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
 from kubedrill.course.practice import NO_DOWNTIME_CHECK
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
+from kubedrill.terminal import tables
 from kubedrill.terminal.console import several
 from kubedrill.terminal.hints import name_flag
-from kubedrill.terminal.terminal_text import width_of
 
 # Matches the position after an English or a Chinese full stop.
 _AFTER_FULL_STOP = re.compile(r"(?<=[.。])")
@@ -117,11 +117,9 @@ _TEXTS = {
 
 def format_next_commands(rows: Sequence[tuple[str, str]], language: str) -> Iterator[str]:
     """Yield an empty line, and the commands that the learner may type next, each with a comment."""
-    width = max(len(command) for command, _ in rows)
     yield ""
     yield _TEXTS[language]["next"]
-    for command, comment in rows:
-        yield f"  {command:{width}}  # {comment}"
+    yield from tables.align_commands(rows)
 
 
 def find_title(lab: CourseLab, language: str) -> str:
@@ -137,13 +135,14 @@ def format_lab_list(
 ) -> Iterator[str]:
     """Yield a line for each lab. `solved` maps solved labs to their best times in seconds."""
     texts = _TEXTS[language]
-    width = max(len(lab.name) for lab in labs)
+    rows = []
     for lab in labs:
         details = texts["about"].format(lab.level, lab.minutes)
         if lab.name in solved:
             details += f"; {texts['solved'].format(format_duration(solved[lab.name]))}"
         title = expand_node_names(find_title(lab, language), cluster="")
-        yield f"  {lab.name:<{width}}  {title} ({details})"
+        rows.append((f"  {lab.name}", f"{title} ({details})"))
+    yield from tables.align(rows)
 
 
 def format_report(
@@ -213,8 +212,10 @@ def format_checks(
 
 def format_failure(expectation: str, detail: str, language: str) -> tuple[str, str]:
     """Return two aligned lines about a failed check: what it expected, and what it saw."""
+    from rich.cells import cell_len, set_cell_size
+
     expected_label = _TEXTS[language]["expected"]
-    seen_label = pad_to_width(_TEXTS[language]["saw"], width_of(expected_label))
+    seen_label = set_cell_size(_TEXTS[language]["saw"], cell_len(expected_label))
     return f"{expected_label} {expectation}", f"{seen_label} {detail}"
 
 
@@ -310,11 +311,6 @@ def format_solution(lab: CourseLab, cluster: str, language: str) -> Iterator[str
         yield texts["docs"]
     for url in lab.docs:
         yield f"    {url}"
-
-
-def pad_to_width(text: str, width: int) -> str:
-    """Pad a text with spaces to `width` terminal columns. A Chinese character takes two."""
-    return text + " " * (width - width_of(text))
 
 
 def format_duration(seconds: float) -> str:

@@ -13,6 +13,7 @@ from typing import Any
 
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
+from kubedrill.terminal import tables
 from kubedrill.terminal.hints import name_flag
 
 LANGUAGES = ("en", "zh")
@@ -184,12 +185,13 @@ def _read_translations(data: Mapping[str, Any], key: str, location: str) -> Mapp
 def format_contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
     """Yield the lines of the list of lessons, part by part."""
     texts = _TEXTS[language]
-    width = max(len(lesson.name) for lesson in lessons)
+    rows = []
     for part, group in groupby(lessons, key=lambda lesson: lesson.part[language]):
-        yield part
+        rows.append([part])
         for lesson in group:
             minutes = texts["minutes"].format(f"{lesson.minutes:g}")
-            yield f"  {lesson.name:<{width}}  {lesson.title[language]} ({minutes})"
+            rows.append([f"  {lesson.name}", f"{lesson.title[language]} ({minutes})"])
+    yield from tables.align(rows)
     yield texts["how"]
 
 

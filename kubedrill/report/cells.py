@@ -238,7 +238,7 @@ def markdown(run: Run) -> str:
     verdict = escape(sentences.describe_verdict(run))
     parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", verdict, ""]
     for columns, rows in controllers.list_tables(run):
-        parts.append(f"| {' | '.join(columns)} |")
+        parts.append(f"| {' | '.join(map(escape, columns))} |")
         parts.append("|---" * len(columns) + "|")
         parts += [f"| {' | '.join(map(escape, row))} |" for row in rows]
         parts.append("")

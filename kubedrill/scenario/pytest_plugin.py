@@ -19,7 +19,7 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
 from kubedrill.system import dry_run
-from kubedrill.system.masking.masks import SECRETS
+from kubedrill.system.masking.controls import for_display
 from kubedrill.system.system_errors import explain_error
 
 if TYPE_CHECKING:
@@ -270,7 +270,7 @@ class DrillItem(pytest.Item):
             text = str(excinfo.value)
         else:
             text = str(super().repr_failure(excinfo, style))
-        return SECRETS.in_text(text)
+        return for_display(text)
 
     def reportinfo(self) -> tuple[Path, None, str]:
         return self.path, None, f"drill {self.drill.name}"

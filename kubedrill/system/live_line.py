@@ -13,14 +13,15 @@ import sys
 import termios
 import threading
 import time
-import unicodedata
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from kubedrill.system.masking.masks import SECRETS
+from kubedrill.system.masking.controls import for_display
 
-# Escape sequence that moves to the start of the line and clears it.
-ERASE = "\r\x1b[2K"
+if TYPE_CHECKING:
+    from rich.live import Live
+
 _FRAMES = "|/-\\"
 # Seconds between two frames.
 _FRAME_SECONDS = 0.2
@@ -58,8 +59,8 @@ _activities: list[_Activity] = []
 _note = ""
 # Whether `enabled` is active on a terminal.
 _is_shown = False
-# Whether the line is on the screen at this moment.
-_is_drawn = False
+# Rich's display, while the line is on the screen.
+_live: Live | None = None
 # The number of active `suspended` contexts.
 _suspensions = 0
 _last_output_at = 0.0
@@ -90,7 +91,10 @@ def enabled() -> Iterator[None]:
 
 
 def _animate(started_at: float, ended: threading.Event) -> None:
-    """Redraw the line with the spinner's next frame whenever output is quiet, until `ended`."""
+    """Redraw the line with the spinner's next frame whenever output is quiet, until `ended`.
+
+    Rich's own timer would also draw over a password prompt, and in a background job.
+    """
     for frame in itertools.cycle(_FRAMES):
         if ended.wait(_FRAME_SECONDS):
             return
@@ -134,12 +138,12 @@ def is_shown() -> bool:
 @contextlib.contextmanager
 def erased() -> Iterator[None]:
     """Erase the line while this context prints. The line returns after the next silence."""
-    global _is_drawn, _last_output_at, _note
+    global _live, _last_output_at, _note
     with _lock:
-        if _is_drawn:
-            _is_drawn = False
+        if _live:
             with contextlib.suppress(OSError, ValueError):
-                _write(ERASE)
+                _live.stop()
+            _live = None
         try:
             yield
         finally:
@@ -282,20 +286,24 @@ def _may_draw() -> bool:
 
 def _draw(text: str) -> None:
     """Draw the text, cut to one line: a line that wraps could not be erased."""
-    global _is_drawn
-    free_columns = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
-    line = ""
-    for letter in SECRETS.in_text(text)[:free_columns]:
-        visible_letter = letter if letter.isprintable() else " "
-        # Wide characters, such as Chinese, take two columns.
-        free_columns -= 2 if unicodedata.east_asian_width(visible_letter) in "WF" else 1
-        if free_columns < 0:
-            break
-        line += visible_letter
-    _is_drawn = True
-    _write(ERASE + line)
+    from rich.console import Console
+    from rich.live import Live
+    from rich.text import Text
 
-
-def _write(text: str) -> None:
-    sys.stdout.write(text)
-    sys.stdout.flush()
+    global _live
+    if not _live:
+        _live = Live(
+            console=Console(file=sys.stdout, force_terminal=True, force_interactive=True),
+            auto_refresh=False,
+            transient=True,
+            redirect_stdout=False,
+            redirect_stderr=False,
+        )
+        with _live.console:  # one write
+            _live.start()
+            # Rich hides the cursor. A prompt, Ctrl-Z or `kill -9` would leave the user without it.
+            _live.console.show_cursor()
+    # Rich would prefer $COLUMNS, which is wrong after a resize.
+    _live.console.width = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
+    line = for_display(text).replace("\n", " ")
+    _live.update(Text(line, no_wrap=True, overflow="crop"), refresh=True)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import os
 import re
 import sys
@@ -16,21 +15,17 @@ from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
 from kubedrill.system import dry_run, endings, live_line
+from kubedrill.system.masking.controls import for_display
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.shell import format_command_line
-from kubedrill.terminal import terminal_text
+from kubedrill.terminal import tables, terminal_text
 
 if TYPE_CHECKING:
     from rich.console import Console as RichConsole
-    from rich.table import Column
     from rich.text import Text
 
 # Width of tables if the output is a file or a CI log. The default of 80 would wrap every row.
 _WIDTH_WITHOUT_TERMINAL = 180
-# Columns of the longest word that a table keeps whole.
-_MAX_WORD_WIDTH = 24
-# Table for str.translate that drops bell, backspace, vertical tab, form feed and carriage return.
-_DROP_CONTROL_CHARACTERS = dict.fromkeys(map(ord, "\a\b\v\f\r"))
 # If the output is not a terminal, a `Passing` line is printed only after this many silent seconds.
 _PASSING_AFTER_SECONDS = 30
 # Matches `kind: Secret` in a YAML or JSON manifest.
@@ -148,28 +143,34 @@ def _terminal(file: IO[str]) -> RichConsole | None:
 
 
 def _print(
-    file: IO[str], terminal: RichConsole | None, text: str, prefix: str = "", style: str = ""
+    file: IO[str],
+    terminal: RichConsole | None,
+    text: str,
+    prefix: str = "",
+    style: str = "",
+    *,
+    wraps: bool = True,
 ) -> None:
-    """Print a line. A terminal gets it wrapped, with colored verdicts and a dim prefix."""
-    text = SECRETS.in_text(text)
+    """Print a line for a person. A terminal gets it wrapped, with colored verdicts."""
+    text = for_display(text).expandtabs()
     with live_line.erased():
         if terminal is None:
-            file.write(f"{prefix}{text.translate(_DROP_CONTROL_CHARACTERS).expandtabs()}\n")
+            file.write(f"{prefix}{text}\n")
             file.flush()
             return
         from rich.text import Text
 
-        wrapped_text = terminal_text.wrapped(text, terminal.width, len(prefix))
-        terminal.print(Text(prefix, "dim"), _colored(wrapped_text, style), sep="")
+        if wraps:  # a new line may begin with a command of a CI
+            text = for_display(terminal_text.wrapped(text, terminal.width, len(prefix)))
+        terminal.print(Text(prefix, "dim"), _colored(text, style), sep="")
 
 
 def _colored(text: str, style: str = "") -> Text:
     from rich.text import Text
 
     colored = Text(text)
-    # The style is for an error's message alone, not for its evidence and suggestions.
-    before_evidence, _, _ = text.partition("\n    ")
-    message, _, _ = before_evidence.partition("\n  -> ")
+    # Red is for an error's message alone, not for its evidence and suggestions.
+    message = re.split(r"\n    |\n  -> ", text)[0] if style == "red" else text
     colored.stylize(style or "none", 0, len(message))
     for pattern, color in terminal_text.COLORS:
         colored.highlight_regex(pattern, color)
@@ -237,7 +238,7 @@ class Console:
             contextlib.suppress(OSError),
             file.open("a", encoding="utf-8", errors="replace") as log,
         ):
-            log.write(f"{SECRETS.in_text(text)}\n")
+            log.write(f"{for_display(text)}\n")
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
         """Print a command that runs in a node, unless it repeats the node's previous command."""
@@ -250,14 +251,9 @@ class Console:
             self._last_commands[node] = line
             if self._command_file is not None:
                 self._command_file.write(f"{node} # {line}\n")
-            if not self._show_commands:
-                return
-            if self._terminal is None:
-                _print(_OUT, terminal=None, text=line, prefix=f"           {node} # ")
-                return
-            with live_line.erased():  # not wrapped: users paste commands
-                self._terminal.print(f"           {node} # ", style="cyan", end="")
-                self._terminal.print(line, markup=False)
+            if self._show_commands:  # not wrapped: users paste commands
+                prefix = for_display(f"           {node} # ")
+                _print(_OUT, self._terminal, line, prefix, wraps=False)
 
     @contextlib.contextmanager
     def keeping_commands(self, file: Path) -> Iterator[None]:
@@ -317,92 +313,16 @@ class Console:
 
     def next_commands(self, *rows: tuple[str, str]) -> None:
         """Print commands that the user may type next, each with a comment."""
-        width = max(len(command) for command, _ in rows)
-        self.line("Next:")
-        for command, comment in rows:
-            self.line(f"  {command:{width}}  # {comment}")
+        for line in ("Next:", *tables.align_commands(rows)):
+            self.line(line)
 
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """Print a table. Cells wrap only if it is wider than the terminal."""
-        cells = [[SECRETS.in_text(cell) for cell in row] for row in rows]
-        has_header = any(columns)
-        lines = [list(columns), *cells] if has_header else cells
-        widths = _measure_columns(lines)
-        if self._terminal is None and _fits_without_wrapping(lines, widths):
-            self._print_plain_rows(lines, widths)
-            return
-        from rich.table import Column
-
-        # A word longer than its column continues on the next line, so nothing is cut off.
-        headers = [Column(name, overflow="fold") for name in columns]
-        if self._terminal and cells:
-            word_widths = [_longest_word(column) for column in zip(*lines, strict=False)]
-            if _narrowest_table_width(word_widths) > self._terminal.width:
-                # Print plain rows instead of splitting words: half an address looks like another
-                # address.
-                self._print_plain_rows(lines, widths)
-                return
-            if sum(widths) > self._terminal.width:
-                _leave_room_for_last_column(headers, widths, word_widths)
-        self._print_rich_table(headers, cells, show_header=has_header)
-
-    def _print_rich_table(
-        self, headers: Sequence[Column], rows: Sequence[Sequence[str]], *, show_header: bool
-    ) -> None:
-        from rich.console import Console as RichConsole
-        from rich.table import Table
-
-        table = Table(
-            *headers, box=None, pad_edge=False, header_style="bold", show_header=show_header
-        )
-        for row in rows:
-            table.add_row(*map(_colored, row))
-        rich_console = self._terminal or RichConsole(
-            file=_OUT, width=_WIDTH_WITHOUT_TERMINAL, highlight=False, emoji=False
-        )
-        with live_line.erased():
-            rich_console.print(table)
-
-    def _print_plain_rows(self, lines: Sequence[Sequence[str]], widths: Sequence[int]) -> None:
-        for row in lines:
-            padded = (
-                cell + " " * (width - terminal_text.width_of(cell))
-                for cell, width in zip(row, widths, strict=False)
-            )
-            _print(_OUT, terminal=None, text="  ".join(padded))
-
-
-def _measure_columns(lines: Sequence[Sequence[str]]) -> list[int]:
-    """Return the width of each column of a table, which is that of its widest cell."""
-    columns = itertools.zip_longest(*lines, fillvalue="")
-    return [max(map(terminal_text.width_of, column)) for column in columns]
-
-
-def _narrowest_table_width(word_widths: Sequence[int]) -> int:
-    """Return the width at which each column has room for its longest word, plus two spaces."""
-    return sum(min(width, _MAX_WORD_WIDTH) + 2 for width in word_widths)
-
-
-def _leave_room_for_last_column(
-    headers: Sequence[Column], widths: Sequence[int], word_widths: Sequence[int]
-) -> None:
-    """Limit the width of each column that is less than half as wide as the last column."""
-    columns = list(zip(headers, widths, word_widths, strict=False))
-    for header, width, word_width in columns[:-1]:
-        if widths[-1] > 2 * width:
-            header.max_width = max(word_width, _MAX_WORD_WIDTH)
-
-
-def _fits_without_wrapping(lines: Sequence[Sequence[str]], widths: Sequence[int]) -> bool:
-    """Return whether each row of a table fits on one line of a file."""
-    has_line_break = any("\n" in cell for cell in itertools.chain(*lines))
-    table_width = sum(widths) + 2 * len(widths)
-    return table_width <= _WIDTH_WITHOUT_TERMINAL and not has_line_break
-
-
-def _longest_word(cells: Sequence[str]) -> int:
-    words = " ".join(cells).split()
-    return max(map(len, words), default=0)
+        headings = [columns] if any(columns) else []
+        width = self._terminal.width if self._terminal else _WIDTH_WITHOUT_TERMINAL
+        for index, text in enumerate(tables.align([*headings, *rows], width)):
+            style = "bold" if index < len(headings) else ""
+            _print(_OUT, self._terminal, text, style=style, wraps=False)
 
 
 def raw(text: str) -> None:

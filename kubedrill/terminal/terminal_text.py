@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import unicodedata
 
 from kubedrill.system.masking.masks import SECRETS
 
@@ -19,6 +18,8 @@ _COMMAND = (
     # with its arguments: quoted strings, and anything else up to the end of the clause.
     r"(?:'[^']*'|\"[^\"]*\"|(?!; (?:or|to|then|in) |\. [A-Z]|[。；]).)*"
 )
+# A flag with a quoted value, or a quoted path. Users paste these, too.
+_QUOTED_ARGUMENT = r"(?:--[\w-]+[ =]'|'/)[^']*'"
 # A Chinese character, as in the translated course, with the punctuation that follows it.
 _CHINESE_CHARACTER = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
 # Any character but a space or a Chinese character.
@@ -30,6 +31,7 @@ _PIECES = "|".join(
     (
         r"\s+",
         rf"(?:{_COMMAND}){_WORD_CHARACTER}*",
+        rf"{_QUOTED_ARGUMENT}{_WORD_CHARACTER}*",
         _CHINESE_CHARACTER,
         _NUMBER_WITH_UNIT,
         rf"\(?{_WORD_CHARACTER}+",
@@ -43,19 +45,18 @@ _BAD_WORD = _STANDALONE_WORD.format("failed|error")
 _DOUBTFUL_WORD = _STANDALONE_WORD.format("inconclusive|undecided|warning|interrupted")
 # Patterns, each with its style in rich's notation.
 COLORS = (
-    (rf"\b(?:PASS|PASSED)\b|{_GOOD_WORD}|^Ready\b", "bold green"),
-    (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_BAD_WORD}|^NotReady\b", "bold red"),
+    (rf"\b(?:PASS|PASSED)\b|{_GOOD_WORD}|(?:^|(?<=  ))Ready\b", "bold green"),
+    (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_BAD_WORD}|(?:^|(?<=  ))NotReady\b", "bold red"),
     (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_DOUBTFUL_WORD}", "bold yellow"),
     # A line about an effect that a drill caused deliberately.
     (r"^  on purpose  .*", "dim"),
     # Headings, and the introduction of an exercise in the course, in English and Chinese.
     (r"^-- \w+$|^(?:A colleague reports|同事反映|Your task|你的任务)[\s\S]*", "bold"),
 )
-
-
-def width_of(text: str) -> int:
-    """Return how many columns a text takes."""
-    return sum(2 if unicodedata.east_asian_width(letter) in "WF" else 1 for letter in text)
+# What would be a tag, link, table, formula or emphasis in Markdown. '_' inside a word is none.
+_MARKUP = re.compile(r"[\\`*\[\]<>|&~$#]|(?<![^\W_])_|_(?![^\W_])|(?<=www)\.")
+# The start of a list or of a horizontal rule.
+_BLOCK_MARKER = re.compile(r"^(\d*)([-+.)])(?= |-*$)")
 
 
 def wrapped(text: str, width: int, indent: int = 0) -> str:
@@ -69,8 +70,18 @@ def wrapped(text: str, width: int, indent: int = 0) -> str:
     return "\n".join(_wrap_line(line, width, indent) for line in text.split("\n"))
 
 
+def measure_widest_piece(text: str) -> int:
+    """Return the columns of the widest word or command, which `wrapped` does not split."""
+    from rich.cells import cell_len
+
+    pieces = re.findall(_PIECES, text, re.MULTILINE)
+    return max((cell_len(piece.strip()) for piece in pieces), default=0)
+
+
 def _wrap_line(line: str, width: int, indent: int) -> str:
-    if indent + width_of(line) <= width:
+    from rich.cells import cell_len
+
+    if indent + cell_len(line) <= width:
         return line
     # Indent continuation lines past a leading arrow, bullet or first column, but by at most a third
     # of the width.
@@ -86,12 +97,12 @@ def _wrap_line(line: str, width: int, indent: int) -> str:
             continue
         # Never break directly after an arrow or a prompt.
         has_text = lines[-1].strip() not in ("", "->", "$")
-        if has_text and used_columns + len(spaces) + width_of(piece) > width:
+        if has_text and used_columns + len(spaces) + cell_len(piece) > width:
             lines.append(hanging_indent)
             used_columns = len(hanging_indent)
             spaces = ""
         lines[-1] += spaces + piece
-        used_columns += len(spaces) + width_of(piece)
+        used_columns += len(spaces) + cell_len(piece)
         spaces = ""
     return "\n".join(lines)
 
@@ -103,6 +114,7 @@ def printable(text: str) -> str:
 
 def markdown(text: str) -> str:
     """Escape a line of the user's text for Markdown, including its tables."""
-    escaped = re.sub(r"[\\`*_\[\]<>|&~$#!]", r"\\\g<0>", printable(SECRETS.in_text(text)))
+    line = " ".join(printable(SECRETS.in_text(text)).split())
+    escaped = _BLOCK_MARKER.sub(r"\1\\\2", _MARKUP.sub(r"\\\g<0>", line))
     # A space of zero width keeps GitHub from making mentions and links.
     return escaped.replace("@", "@&#8203;").replace("://", ":&#8203;//")

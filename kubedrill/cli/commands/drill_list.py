@@ -99,6 +99,7 @@ def _print_rows(console: Console, entries: Sequence[_ListedDrill]) -> None:
     """Print one line for each drill. Texts are shortened for a terminal, but not for a pipe."""
     describe_cluster = _describe_nodes if console.on_terminal else discovery.needs
     clusters = [describe_cluster(entry.drill) for entry in entries]
+    # Padded here: `tables.align` would add 45 ms to a list that should take 300 ms.
     cluster_width = max(map(len, clusters))
     name_width = max(len(entry.drill.name) for entry in entries)
     for entry, cluster in zip(entries, clusters, strict=True):

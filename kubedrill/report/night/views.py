@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator
 from pathlib import Path
 from urllib.parse import unquote
@@ -18,12 +17,10 @@ from kubedrill.report.night.model import (
 from kubedrill.report.night.tables import ONLY_COLUMN
 from kubedrill.results import outcomes
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.terminal_text import markdown, printable
 
 # Near the start of the page and of the Markdown. A file without it is not ours to replace.
 MARK = "<!-- a night of kubedrill -->"
-# What would be a tag, link, table, formula or emphasis in Markdown. '_' inside a word is none.
-_MARKUP = re.compile(r"[\\`*\[\]<>|&~$#]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.")
-_LIST_MARKER = re.compile(r"^(\d*)([-+.)])(?= |$)")
 
 
 def render_page(summary: NightSummary, neighbors: Collection[str] = ()) -> str:
@@ -43,16 +40,16 @@ def _choose_tone(verdict: str) -> str:
 
 
 def render_markdown(summary: NightSummary) -> str:
-    lines = [MARK, f"## {_escape(summary.title)}", "", f"**{summary.headline}**", ""]
-    lines += [f"- {_escape(problem)}" for problem in summary.problems]
+    lines = [MARK, f"## {markdown(summary.title)}", "", f"**{summary.headline}**", ""]
+    lines += [f"- {markdown(problem)}" for problem in summary.problems]
     for section in summary.findings:
         lines += _format_section(section)
     for table in summary.tables:
-        lines += ["", f"### {_escape(table.title or 'All drills')}", ""]
-        lines.append(f"| drill | {' | '.join(map(_escape, table.columns))} |")
+        lines += ["", f"### {markdown(table.title or 'All drills')}", ""]
+        lines.append(f"| drill | {' | '.join(map(markdown, table.columns))} |")
         lines.append("|---" * (len(table.columns) + 1) + "|")
         for row, cells in table.rows:
-            lines.append(f"| {_escape(row)} | {' | '.join(map(_format_table_cell, cells))} |")
+            lines.append(f"| {markdown(row)} | {' | '.join(map(_format_table_cell, cells))} |")
     for section in summary.appendix:
         lines += _format_section(section)
     return "\n".join([*lines, "", summary.origin]) + "\n"
@@ -61,10 +58,10 @@ def render_markdown(summary: NightSummary) -> str:
 def _format_section(section: NightSection) -> Iterator[str]:
     yield from ("", f"### {section.title}", "")
     for cell in section.cells:
-        yield f"- {_format_verdict(cell)} {_escape(_describe_finding(cell))}"
-        yield from (f"  - Cause: {_escape(cause)}" for cause in cell.causes)
-        yield from (f"  - {_escape(detail)}" for detail in cell.details)
-    yield from (f"- {_escape(line)}" for line in section.lines)
+        yield f"- {_format_verdict(cell)} {markdown(_describe_finding(cell))}"
+        yield from (f"  - Cause: {markdown(cause)}" for cause in cell.causes)
+        yield from (f"  - {markdown(detail)}" for detail in cell.details)
+    yield from (f"- {markdown(line)}" for line in section.lines)
 
 
 def _format_table_cell(cell: ShownCell | None) -> str:
@@ -72,11 +69,11 @@ def _format_table_cell(cell: ShownCell | None) -> str:
         return ""
     if not cell.sentence:
         return _format_verdict(cell)
-    return f"{_format_verdict(cell)}<br>{_escape(cell.sentence)}"
+    return f"{_format_verdict(cell)}<br>{markdown(cell.sentence)}"
 
 
 def _format_verdict(cell: ShownCell) -> str:
-    word = _name_verdict(cell)
+    word = markdown(_name_verdict(cell))
     text = f"[{word}]({cell.link})" if cell.link else word
     return f"**{text}**" if word.isupper() else text
 
@@ -91,23 +88,16 @@ def _describe_finding(cell: ShownCell) -> str:
     return f"{subject}: {cell.sentence}" if cell.sentence else subject
 
 
-def _escape(text: str) -> str:
-    """Return a text as one line that Markdown shows as it is."""
-    line = _MARKUP.sub(r"\\\g<0>", " ".join(text.split()))
-    return _LIST_MARKER.sub(r"\1\\\2", line)
-
-
 def print_summary(summary: NightSummary, directory: Path, console: Console) -> None:
-    console.line(
-        f"\n{summary.title} ({summary.origin})" if summary.origin else f"\n{summary.title}"
-    )
+    title = printable(summary.title)
+    console.line(f"\n{title} ({summary.origin})" if summary.origin else f"\n{title}")
     console.line(summary.headline)
     for problem in summary.problems:
-        console.line(f"  {problem}")
+        console.line(f"  {printable(problem)}")
     for section in summary.findings:
         _print_section(section, directory, console)
     for table in summary.tables:
-        console.line(f"\n{table.title}:" if table.title else "")
+        console.line(f"\n{printable(table.title)}:" if table.title else "")
         _print_table(table, console)
     for section in summary.appendix:
         _print_section(section, directory, console)
@@ -116,15 +106,15 @@ def print_summary(summary: NightSummary, directory: Path, console: Console) -> N
 def _print_section(section: NightSection, directory: Path, console: Console) -> None:
     console.line(f"\n{section.title}:")
     for cell in section.cells:
-        console.line(f"  {_name_verdict(cell)} {_describe_finding(cell)}")
+        console.line(printable(f"  {_name_verdict(cell)} {_describe_finding(cell)}"))
         for cause in cell.causes:
-            console.line(f"    cause: {cause}")
+            console.line(f"    cause: {printable(cause)}")
         for detail in cell.details:
-            console.line(f"    {detail}")
+            console.line(f"    {printable(detail)}")
         if cell.link:
             console.line(f"    report: {directory / unquote(cell.link)}")
     for line in section.lines:
-        console.line(f"  {line}")
+        console.line(f"  {printable(line)}")
 
 
 def _print_table(table: NightTable, console: Console) -> None:
@@ -134,5 +124,5 @@ def _print_table(table: NightTable, console: Console) -> None:
         for column, cell in zip(table.columns, cells, strict=True):
             if cell:
                 name = row if column == ONLY_COLUMN else f"{row} on {column}"
-                rows.append((name, _name_verdict(cell), cell.sentence))
+                rows.append((printable(name), _name_verdict(cell), printable(cell.sentence)))
     console.table(("drill", "verdict", "why"), rows)

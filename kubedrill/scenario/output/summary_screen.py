@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from rich.cells import cell_len
+
 from kubedrill.report.summary.model import Grid, NextStep, RunSummary
+from kubedrill.terminal import tables
 from kubedrill.terminal.console import Console, several
-from kubedrill.terminal.terminal_text import printable, width_of
+from kubedrill.terminal.terminal_text import printable
 
 _GAP = "  "
 # The first group's title shares a line with the column headings, if it is at most this wide.
@@ -18,7 +21,7 @@ def show_tables(summary: RunSummary, console: Console) -> None:
     for grid in summary.grids:
         show_grid(grid, console)
     for line in lay_out_limits(summary):
-        console.line(printable(line))
+        console.line(line)
 
 
 def show_grid(grid: Grid, console: Console) -> None:
@@ -59,14 +62,14 @@ def lay_out_limits(summary: RunSummary) -> list[str]:
     if summary.others_met > 0:
         others_met = f"{several(summary.others_met, 'more requirement')} met"
         _mention_others_met(table, len(summary.groups[-1].rows), others_met)
-    return _align(table)
+    return tables.align([list(map(printable, line)) for line in table])
 
 
 def _build_table(summary: RunSummary, headings: Sequence[str]) -> list[Sequence[str]]:
     """Return the cells of each line of the table. A title on its own is a line with one cell."""
     mark_width = max(len(row.mark) for row in summary.rows)
     first_title = summary.groups[0].title
-    title_fits_beside_headings = width_of(first_title) <= _MAX_INLINE_TITLE_WIDTH
+    title_fits_beside_headings = cell_len(first_title) <= _MAX_INLINE_TITLE_WIDTH
     table: list[Sequence[str]] = [[first_title if title_fits_beside_headings else "", *headings]]
     for index, group in enumerate(summary.groups):
         if index > 0 or not title_fits_beside_headings:
@@ -87,23 +90,10 @@ def _mention_others_met(table: list[Sequence[str]], row_count: int, others_met: 
     title_index = -row_count - 1
     title_line = table[title_index]
     is_title_alone = len(title_line) == 1
-    if is_title_alone and width_of(title_line[0]) <= _MAX_INLINE_TITLE_WIDTH:
+    if is_title_alone and cell_len(title_line[0]) <= _MAX_INLINE_TITLE_WIDTH:
         table[title_index] = [f"{title_line[0]} (and {others_met})"]
     else:
         table.append([f"and {others_met}"])
-
-
-def _align(table: Sequence[Sequence[str]]) -> list[str]:
-    """Join each line's cells into aligned columns. Lines with one cell do not affect the widths."""
-    full_lines = [line for line in table if len(line) > 1]
-    widths = [max(map(width_of, column)) for column in zip(*full_lines, strict=True)]
-    lines = []
-    for line in table:
-        cells = []
-        for cell, width in zip(line, widths, strict=False):
-            cells.append(cell + " " * (width - width_of(cell)))
-        lines.append(_GAP.join(cells).rstrip())
-    return lines
 
 
 def _describe_step(step: NextStep) -> str:
