@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 import math
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -120,7 +121,9 @@ def load(file: Path) -> Bench:
         raise KubedrillError(
             f"{file} holds no figures of `kubedrill bench --json`",
             evidence=[f"{type(error).__name__}: {error}"],
-            todo=[f"measure again, with the old revision: kubedrill bench --json {file}"],
+            todo=[
+                f"measure again, with the old revision: kubedrill bench --json {shlex.quote(str(file))}"
+            ],
         ) from error
 
 

@@ -6,6 +6,7 @@ The disks of all nodes are copied while the cluster is stopped.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Sequence
 
 from kubedrill.clusters import cluster as clusters
@@ -253,7 +254,9 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
         raise NotFound(
             f"there is no checkpoint '{name}' of {cluster_name}",
             evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
-            todo=[f"create one with: kubedrill checkpoint {name} --name {cluster_name}"],
+            todo=[
+                f"create one with: kubedrill checkpoint {shlex.quote(name)} --name {cluster_name}"
+            ],
         )
     return cluster
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -54,7 +55,9 @@ def read(name: str) -> SetUp:
         if directory.is_dir():
             return _read_directory(name, directory)
         if directory.exists():
-            todo = [f"name its directory: --endpoint {directory.absolute().parent}"]
+            todo = [
+                f"name its directory: --endpoint {shlex.quote(str(directory.absolute().parent))}"
+            ]
             raise InvalidSpec(f"--endpoint takes a directory, and {name} is a file", todo=todo)
     except OSError as error:
         raise InvalidSpec(f"cannot read the set-up {name}", evidence=[str(error)]) from error

@@ -8,6 +8,7 @@ architecture. The container, called the workshop, then runs them from a distribu
 from __future__ import annotations
 
 import functools
+import shlex
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -80,7 +81,7 @@ def _missing_image_error(wanted: str, evidence: Sequence[str]) -> BuildFailed:
     architecture = processor.node_architecture()
     todo = [
         "pull it, or load it from a file: "
-        f"{engine.program()} pull --platform linux/{architecture} {wanted}"
+        f"{engine.program()} pull --platform linux/{architecture} {shlex.quote(wanted)}"
     ]
     if has_tools("apt-get") and not has_mmdebstrap():
         todo.append("or install mmdebstrap and uidmap, which need no image")

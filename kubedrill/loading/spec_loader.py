@@ -49,7 +49,9 @@ def _require_valid_if_unseen(config: Path) -> None:
         raise InvalidSpec(
             f"{error.what}; this is a fault of kubedrill, and not of your cluster",
             evidence=error.evidence,
-            todo=[f"save the twin, and correct it: kubedrill up --like {context} --save DIRECTORY"],
+            todo=[
+                f"save the twin, and correct it: kubedrill up --like {shlex.quote(context)} --save DIRECTORY"
+            ],
         ) from None
 
 
@@ -152,7 +154,7 @@ def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) ->
     file = config_file.read(config, prepared=foreign.expand_k3d_variables)
     # These two keys identify the twin.yaml in a twin's directory.
     if {"format", "source"} <= file.content.keys():
-        todo = [f"name its directory: --config {config.parent}"]
+        todo = [f"name its directory: --config {shlex.quote(str(config.parent))}"]
         raise InvalidSpec(f"{file.name} is only one file of a saved twin", todo=todo)
     if not file.content:
         say(f"{file.name} is empty, so it changes no setting")

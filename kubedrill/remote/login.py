@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -82,7 +83,9 @@ class Login:
             raise BrokenKubeconfig(
                 f"the context '{name}' names no cluster with a server",
                 evidence=[f"kubeconfig: {_join_paths(files)}"],
-                todo=[f"see how kubectl reads it: kubectl config view --minify --context {name}"],
+                todo=[
+                    f"see how kubectl reads it: kubectl config view --minify --context {shlex.quote(name)}"
+                ],
             )
         # If the environment sets a proxy for this server, make it explicit in the new kubeconfig.
         proxy = proxies.find_proxy_for_url(server)
@@ -120,7 +123,7 @@ class Login:
         return KubedrillError(
             f"kubectl cannot log in to {self.context}, or does not reach it",
             evidence=evidence,
-            todo=[f"see: kubectl --context {self.context} auth whoami"],
+            todo=[f"see: kubectl --context {shlex.quote(self.context)} auth whoami"],
         )
 
     def _has_plugin(self) -> bool:

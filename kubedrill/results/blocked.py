@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -39,7 +40,7 @@ def describe_names(names: Sequence[str]) -> str:
 def format_flags(names: Sequence[str]) -> str:
     """Return the flags that open some targets, which `format_target` has written."""
     hosts = [name.rpartition(":")[0].strip("[]") for name in names]
-    return " ".join(f"--reach {host}" for host in dict.fromkeys(hosts))
+    return " ".join(f"--reach {shlex.quote(host)}" for host in dict.fromkeys(hosts))
 
 
 def describe(targets: Sequence[BlockedTarget]) -> str:

@@ -5,6 +5,7 @@ The tag is a hash of the inputs, so a change of the inputs causes a new build.
 
 from __future__ import annotations
 
+import shlex
 import tarfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -107,9 +108,7 @@ def _download_wheels(release: AnsibleRelease, directory: Path) -> list[Path]:
             timeout=_DOWNLOAD_TIMEOUT,
         )
     except CommandFailed as error:
-        todo = (
-            f"check that this works: pip download {' '.join(options)} ansible-core=={release.core}"
-        )
+        todo = f"check that this works: pip download {shlex.join(options)} ansible-core=={release.core}"
         raise _make_build_error("pip could not fetch Ansible", error.output, todo) from error
     return sorted(directory.glob("*.whl"))
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
+import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -181,7 +182,7 @@ def _require_readable_hosts(
 
 def advise_on_group(group: str) -> str:
     """Return advice on how to assign nodes to an inventory group or host with `--group`."""
-    return f"add --group {group}=control-planes, =workers, =all, =none or a node, such as =worker-1"
+    return f"add --group {shlex.quote(group)}=control-planes, =workers, =all, =none or a node, such as =worker-1"
 
 
 def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
@@ -212,7 +213,7 @@ def _require_answers(
     for play in plays:
         if play.prompts:
             name = play.prompts[0]
-            todo = [f"give its value: --variable {name}=VALUE"]
+            todo = [f"give its value: --variable {shlex.quote(name)}=VALUE"]
             raise InvalidSpec(f'the play "{play.name}" prompts for {name}', todo=todo)
     if runbook.answer is not None:
         return

@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import json
 import os
+import shlex
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -129,7 +130,7 @@ def _hold_lock(name: str, seconds: float, doing: str, todo: str) -> Iterator[Non
         raise Busy(
             f"another kubedrill process is {doing}",
             evidence=[f"it holds the lock {lock.lock_file}"],
-            todo=[todo, f"or see which process it is: fuser {lock.lock_file}"],
+            todo=[todo, f"or see which process it is: fuser {shlex.quote(lock.lock_file)}"],
         ) from None
     try:
         yield

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -128,7 +129,11 @@ class _Reader:
         if kustomization and not _holds_fixes(kustomization.parent):
             self.visited.add(os.path.realpath(kustomization.parent))
             data = rendering.render_kustomization(kustomization).encode()
-            self.add_data(f"kubectl kustomize {kustomization.parent}", data, str(kustomization))
+            self.add_data(
+                f"kubectl kustomize {shlex.quote(str(kustomization.parent))}",
+                data,
+                str(kustomization),
+            )
         else:
             for file in self._find_files(path):
                 # Read one byte more than is allowed, to detect a file that exceeds the limit.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -204,8 +205,9 @@ def list_warnings(findings: Sequence[Finding]) -> Iterator[str]:
     if problems:
         new_problems = [finding for finding in problems if not finding.known]
         example = new_problems[-1] if new_problems else problems[-1]
+        accepted = shlex.quote(f"{example.rule}:{example.workload}")
         yield (
-            f"to ignore a finding: --accept {example.rule}:{example.workload}, "
+            f"to ignore a finding: --accept {accepted}, "
             f"or annotate its object: {ACCEPT_ANNOTATION}={example.rule}"
         )
 

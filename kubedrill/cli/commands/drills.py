@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import webbrowser
 from collections.abc import Sequence
 from pathlib import Path
@@ -328,6 +329,6 @@ def _build_no_history_error(skipped_count: int) -> NotFound:
         ],
         todo=[
             "if a newer kubedrill wrote them, use that version; else start a new file: "
-            f"mv {history.file()}{{,.broken}}"
+            f"mv {shlex.quote(str(history.file()))}{{,.broken}}"
         ],
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import random
 import re
+import shlex
 import time
 
 from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, print_lines
@@ -112,7 +113,7 @@ def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
 
 def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
     seed = seed or str(random.randrange(1000, 10000))
-    flags = f"--exam --seed {seed}"
+    flags = f"--exam --seed {shlex.quote(seed)}"
     if form:
         flags += f" --form {form}"
     form = form or exam.FORM_AT_ONCE

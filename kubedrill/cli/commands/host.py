@@ -5,6 +5,7 @@ Their imports take a tenth of a second, so `up` and other commands must not impo
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -205,7 +206,7 @@ def pod_image(
 
     pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
-        command = f"kubedrill up --provider {PODS} --context CTX --image {pushed_name}"
+        command = f"kubedrill up --provider {PODS} --context CTX --image {shlex.quote(pushed_name)}"
         console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds the image; load it into each host: docs/nodes-as-pods.md")

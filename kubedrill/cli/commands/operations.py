@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 import time
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -87,9 +88,9 @@ def checkpoint(
         raise InvalidSpec(
             "name a new checkpoint, or use one of --list and --remove",
             todo=[
-                f"create one: kubedrill checkpoint NAME --name {name}",
-                f"list them: kubedrill checkpoint --list --name {name}",
-                f"remove one: kubedrill checkpoint --remove NAME --name {name}",
+                f"create one: kubedrill checkpoint NAME --name {shlex.quote(name)}",
+                f"list them: kubedrill checkpoint --list --name {shlex.quote(name)}",
+                f"remove one: kubedrill checkpoint --remove NAME --name {shlex.quote(name)}",
             ],
         )
     if listing:
@@ -251,7 +252,9 @@ def _warn_of_podmans_prefix(console: Console, image: str, image_names: Iterable[
     for name in image_names:
         short_name = name.removeprefix("localhost/")
         if name not in (short_name, image):
-            console.line(f"pods must say {name}; or load it again with --as {short_name}")
+            console.line(
+                f"pods must say {name}; or load it again with --as {shlex.quote(short_name)}"
+            )
 
 
 def _warn_of_latest_tag(console: Console, image_names: Iterable[str]) -> None:
@@ -311,7 +314,7 @@ def _list_checkpoints(console: Console, name: str) -> None:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)
     else:
         console.line(
-            f"{name} has no checkpoint; create one with: kubedrill checkpoint NAME --name {name}"
+            f"{name} has no checkpoint; create one with: kubedrill checkpoint NAME --name {shlex.quote(name)}"
         )
 
 

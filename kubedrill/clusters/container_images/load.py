@@ -7,6 +7,7 @@ each node imports the archive with `ctr`.
 from __future__ import annotations
 
 import contextlib
+import shlex
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -111,7 +112,7 @@ def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive
     if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
         raise NotFound(
             f"there is no file {image}",
-            todo=[f"create it with: {engine.program()} save IMAGE --output {image}"],
+            todo=[f"create it with: {engine.program()} save IMAGE --output {shlex.quote(image)}"],
         )
     if not docker.has_image(image):
         evidence = [f"searched the directory for a file, and {engine.name()} for an image"]

@@ -8,6 +8,7 @@ only on its node's address in the cluster's network.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
@@ -206,7 +207,7 @@ def _suggest_diagnosis(node: Node, registry: Registry) -> str:
         return f"journalctl --unit {registry.unit}     (on {node.name})"
     return (
         f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: "
-        f"curl {registry.upstream}/v2/"
+        f"curl {shlex.quote(f'{registry.upstream}/v2/')}"
     )
 
 

@@ -416,7 +416,7 @@ def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
         if start.startswith(_ZSTD) and "zst" not in tarfile.TarFile.OPEN_METH:  # Python 3.14 has it
             return InvalidSpec(
                 f"{source} is compressed with zstd, which this Python cannot read",
-                todo=[f"unpack it first: zstd -d {source}"],
+                todo=[f"unpack it first: zstd -d {shlex.quote(str(source))}"],
             )
     advice = SAVE.replace("docker", engine.program())
     return InvalidSpec(f"{source} is not an image archive", evidence=[why], todo=[advice])

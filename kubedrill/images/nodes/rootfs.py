@@ -7,6 +7,7 @@ on this host, needs no registry, and is the only way for VMs.
 from __future__ import annotations
 
 import re
+import shlex
 import socket
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -367,7 +368,7 @@ def _install_in_image(
             todo=[
                 (
                     "check that containers reach the archive: "
-                    f"{engine.program()} run --rm {image} apt-get update"
+                    f"{engine.program()} run --rm {shlex.quote(image)} apt-get update"
                 ),
                 (
                     "behind a proxy, set HTTP_PROXY; "

@@ -8,6 +8,7 @@ https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/
 from __future__ import annotations
 
 import re
+import shlex
 
 from kubedrill.errors import ClusterHint
 from kubedrill.kube import namespaces
@@ -57,7 +58,9 @@ def suggest_fixes(
         command = _build_webhook_command(api, webhook["name"])
     elif policy := _POLICY.search(said):
         remedy = f"{exemption} this policy" if exemption else "do what this policy demands"
-        command = f"kubectl describe validatingadmissionpolicybinding {policy['binding']}"
+        command = (
+            f"kubectl describe validatingadmissionpolicybinding {shlex.quote(policy['binding'])}"
+        )
     elif quota := _QUOTA.search(said):
         remedy = "let a LimitRange give pods these values" if quota["lacks"] else "raise this quota"
         remedy += f", or {exemption} such quotas" if exemption else ""

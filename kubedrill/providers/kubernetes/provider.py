@@ -434,7 +434,7 @@ def _build_obstacle_error(
         is_hopeless = True  # no registry has the image, so a later pull cannot succeed
     else:
         headline = f"{host.context} lacks the image of nodes"
-        todo = [f"push it: kubedrill build --pod-image {host.image}"]
+        todo = [f"push it: kubedrill build --pod-image {shlex.quote(host.image)}"]
         is_hopeless = seconds >= _PULL_SECONDS  # a registry may fail now and then
     error_class = Hopeless if is_hopeless else KubedrillError
     return error_class(headline, evidence=[reason], todo=todo)

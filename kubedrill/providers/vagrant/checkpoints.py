@@ -9,6 +9,7 @@ The hypervisor's own snapshots are not used, because they would be lost with the
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import time
 from dataclasses import asdict, dataclass
@@ -120,7 +121,7 @@ class CheckpointFiles:
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
-                todo=[f"create it: kubedrill checkpoint {self.name} --name {cluster}"],
+                todo=[f"create it: kubedrill checkpoint {shlex.quote(self.name)} --name {cluster}"],
             )
         needed = set()
         for vm in self.cluster().vms:

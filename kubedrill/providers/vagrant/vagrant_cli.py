@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import subprocess
 from collections.abc import Iterator
 from functools import partial
@@ -69,5 +70,5 @@ class Machines:
             raise KubedrillError(
                 f"Vagrant failed: {name} was not {goal}",
                 evidence=lines[-12:],
-                todo=[f"read its whole output: less {log}"],
+                todo=[f"read its whole output: less {shlex.quote(str(log))}"],
             ) from error

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+import shlex
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -164,5 +165,7 @@ class Virsh:
             if any("failed to get domain" in line for line in messages):
                 domain = arguments[-1]
                 raise NotFound(f"there is no VM {domain}", evidence=messages)
-            raise KubedrillError(f"libvirt refused: virsh {' '.join(arguments)}", evidence=messages)
+            raise KubedrillError(
+                f"libvirt refused: virsh {shlex.join(arguments)}", evidence=messages
+            )
         return result

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import shlex
 import shutil
 import uuid
 from collections.abc import Callable
@@ -169,6 +170,6 @@ class VBox:
             if any(sign in result.stderr for sign in _NO_SUCH_VM):
                 raise NotFound("there is no such VM", evidence=messages)
             raise KubedrillError(
-                f"VirtualBox refused: VBoxManage {' '.join(arguments)}", evidence=messages
+                f"VirtualBox refused: VBoxManage {shlex.join(arguments)}", evidence=messages
             )
         return result

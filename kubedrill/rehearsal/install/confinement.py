@@ -6,6 +6,7 @@ A cluster that the rehearsal creates needs none of this: it has a firewall for i
 from __future__ import annotations
 
 import contextlib
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
@@ -46,7 +47,7 @@ def require_possible(cluster: Cluster, reach: Sequence[str]) -> None:
     opened = spec.reach or ()
     closed = [target for target in reach if target not in opened]
     if spec.has_firewall and closed:
-        flags = " ".join(f"--reach {target}" for target in (*opened, *closed))
+        flags = " ".join(f"--reach {shlex.quote(target)}" for target in (*opened, *closed))
         raise InvalidSpec(
             f"the cluster {spec.name} has a firewall of its own, which blocks {', '.join(closed)}",
             todo=[ClusterHint(f"open that first: kubedrill up --name {spec.name} {flags}")],

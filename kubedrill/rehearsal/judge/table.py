@@ -6,6 +6,7 @@ Besides the measured rows, two rows hold "checks": that the event completed, and
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -379,7 +380,8 @@ def _add_notes(
         counts = Counter(item.end.failure for item in failed_containers)
         cell = replace(cell, failures={**cell.failures, **counts})
         all_causes = containers.describe(failed_containers) + all_causes
-        flags = " ".join(f"--accept {failure}:{judge.row.service}" for failure in counts)
+        names = [shlex.quote(f"{failure}:{judge.row.service}") for failure in counts]
+        flags = " ".join(f"--accept {name}" for name in names)
         remarks.append(f"if that loses no work, add {flags}")
     remarks += crashes.describe_defaults(cell.service, judge.list_outages(), judge.parts)
     share, seconds = crashes.measure_loss(judge.measured, judge.parts)

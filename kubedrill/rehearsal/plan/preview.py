@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
@@ -60,7 +61,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
 def _describe_omission(omission: RunOmission) -> str:
     if explain_exemption(omission, claims=()):
         return omission.text
-    return f"{omission.text} (a pass needs --accept {omission.name})"
+    return f"{omission.text} (a pass needs --accept {shlex.quote(omission.name)})"
 
 
 def _describe_rows(plan: RehearsalPlan) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -257,7 +258,7 @@ def _require_suitable_limits(given_row_limits: Sequence[GivenLimit], own_rows: R
         if limit.row in pod_rows and limit.kind == LATENCY:
             raise InvalidSpec(f"--within: {limit.row} gets no requests, so it has no latency")
         if limit.row in slow_rows and limit.kind != FAILURES:
-            example = f'write a percentage: --within "{limit.row} 5%"'
+            example = f"write a percentage: --within {shlex.quote(f'{limit.row} 5%')}"
             raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
 
 

@@ -6,6 +6,7 @@ commonest mistake, which is to take down several of them at once.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Sequence
 
 from kubedrill.errors import InvalidSpec
@@ -38,13 +39,15 @@ def describe(omission: RunOmission) -> str:
     """Return the warning that precedes a run."""
     if not omission.name:
         return omission.text
-    return f"{omission.text}; to pass, widen the limit or add --accept {omission.name}"
+    return f"{omission.text}; to pass, widen the limit or add --accept {shlex.quote(omission.name)}"
 
 
 def _refuse_empty_limit(inventory: UserInventory) -> InvalidSpec:
     if inventory.within_limit:
         host = inventory.within_limit[0]
-        todo = [f"say what its hosts are, as in --group {host}=control-planes or =workers"]
+        todo = [
+            f"say what its hosts are, as in --group {shlex.quote(host)}=control-planes or =workers"
+        ]
         return InvalidSpec("no node stands for a host that --limit selects", todo=todo)
     todo = ["correct --limit, name its inventory with -i, or define its group with --group"]
     return InvalidSpec("--limit selects no host and no node", todo=todo)

@@ -8,6 +8,7 @@ tests/data/runbook-errors has the real texts.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -239,7 +240,7 @@ def _find_missing_group(step: FailedStep, context: StopContext) -> StopCause | N
     return StopCause(
         StopSide.UNKNOWN,
         f"a dictionary lacks the key {shown}" if shown else "a dictionary lacks a key",
-        f"if the key is a group, add --group {shown or 'NAME'}=control-planes, or =workers; "
+        f"if the key is a group, add --group {shlex.quote(shown or 'NAME')}=control-planes, or =workers; "
         'if your inventory sets it, add --arguments="-i FILE"',
     )
 
@@ -250,7 +251,7 @@ def _find_missing_variable(step: FailedStep, context: StopContext) -> StopCause 
         return None
     name = _disclose(missing[1] or missing[2], r"(\{[{%].*|when:.*|that:.*|\$\{?)", context)
     problem = f"the variable {name} is undefined" if name else "a variable is undefined"
-    cure = f"add --variable {name or 'NAME'}=VALUE"
+    cure = f"add --variable {shlex.quote(name or 'NAME')}=VALUE"
     if context.runbook.is_playbook:
         cure += ', or the inventory that sets it: --arguments="-i FILE"'
     return StopCause(StopSide.UNKNOWN, problem, cure)

@@ -7,6 +7,7 @@ end before the baseline, or a late reboot would count as the runbook's work.
 from __future__ import annotations
 
 import contextlib
+import shlex
 from dataclasses import replace
 
 from kubedrill.errors import TimedOut
@@ -113,7 +114,7 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
         return None
     return Flaw(
         f"the firewall kept it from {join_first_items(others)}",
-        f"put what it needs into its directory; if that does not matter, add --accept {others[0]}",
+        f"put what it needs into its directory; if that does not matter, add --accept {shlex.quote(others[0])}",
     )
 
 

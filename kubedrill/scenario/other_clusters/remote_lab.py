@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -305,7 +306,7 @@ class RemoteCaretaker(Caretaker):
                 self.console.say(
                     f"kubedrill's objects could not be removed: {error.what}; "
                     "the next run removes them, or: "
-                    f"kubectl --context {self._foreign.login.context} delete namespace {namespace}"
+                    f"kubectl --context {shlex.quote(self._foreign.login.context)} delete namespace {namespace}"
                 )
         if stuck_error:
             raise stuck_error

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import shlex
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -99,5 +100,7 @@ def _read_source(context: str, environment: Environment) -> SourceSurvey:
         raise KubedrillError(
             f"cannot read the cluster {context}; nothing was created",
             evidence=[error.what, *error.evidence],
-            todo=[f"see whether kubectl reaches it: kubectl --context {context} get nodes"],
+            todo=[
+                f"see whether kubectl reaches it: kubectl --context {shlex.quote(context)} get nodes"
+            ],
         ) from error

@@ -7,6 +7,7 @@ no error.
 from __future__ import annotations
 
 import itertools
+import shlex
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -175,8 +176,8 @@ def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
     if is_config_forbidden and _has_pod_of_kubeadm(survey.mirror_pods):
         return
     todo = [
-        f"check your workloads there: kubedrill checkup --context {context}",
-        f"run the drills that need no control plane: kubedrill scenario drain --context {context}",
+        f"check your workloads there: kubedrill checkup --context {shlex.quote(context)}",
+        f"run the drills that need no control plane: kubedrill scenario drain --context {shlex.quote(context)}",
         "rehearse failures of your application: kubedrill rehearse --filename MANIFESTS",
     ]
     are_pods_forbidden = survey.mirror_pods is None

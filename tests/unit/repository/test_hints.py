@@ -31,6 +31,13 @@ SUFFIXES = (".py", ".toml", ".html", ".js", ".j2", ".sh")
 DELETING_COMMANDS = ("checkpoint", "down", "remove-node", "restore")
 # The first answers a line that did not parse, and has no cluster. Lessons get theirs when shown.
 WITHOUT_CLUSTER = (ROOT / "kubedrill/cli/habits.py", syllabus.LESSONS)
+# Prose, a colon or "add", and then a command or a flag that has not ended.
+ADVICE = re.compile(
+    r"(?:[a-z)]:|\badd) (?:--[a-z]|(?:kubedrill|kubectl|docker|helm|git|sudo|curl|fuser|less|mv|cp"
+    r"|rm|mkdir|chmod|chown|zstd|\{engine.program\(\)\}) )[^;,:]*(?<=[ =])$"
+)
+# Names of values that may hold any character. Names of clusters and nodes are validated.
+FREE_TEXT = re.compile(r"path|file|director|folder|parent|\blog\b|context|image\b|source\}|seed")
 
 
 @functools.cache
@@ -100,6 +107,20 @@ def list_unnamed(text: str) -> list[str]:
     return unnamed
 
 
+def list_unquoted(code: str) -> Iterator[str]:
+    """Yield each advice that puts a path or the like into a command without shlex."""
+    for node in ast.walk(ast.parse(code)):
+        text = ""
+        for part in node.values if isinstance(node, ast.JoinedStr) else ():
+            if isinstance(part, ast.Constant):
+                text += str(part.value)
+                continue
+            value = ast.unparse(part)
+            if ADVICE.search(text) and FREE_TEXT.search(value) and "shlex." not in value:
+                yield text + value
+            text += value
+
+
 @pytest.mark.parametrize(
     ("text", "mistakes"),
     [
@@ -126,6 +147,18 @@ def test_mistakes_are_found(text: str, mistakes: list[str]) -> None:
 )
 def test_a_missing_name_is_found(text: str, unnamed: list[str]) -> None:
     assert list_unnamed(text) == unnamed
+
+
+def test_an_unquoted_path_is_found() -> None:
+    assert list(list_unquoted('f"read it: less {log}"')) == ["read it: less {log}"]
+    assert not list(list_unquoted('f"{path} is a file: --config {shlex.quote(path)}"'))
+
+
+def test_suggested_commands_quote_paths() -> None:
+    unquoted = []
+    for file in ROOT.glob("kubedrill/**/*.py"):
+        unquoted += [f"{file.name}: {found}" for found in list_unquoted(file.read_text())]
+    assert not unquoted, "\n".join(unquoted)
 
 
 def test_suggested_commands_exist() -> None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -61,7 +62,7 @@ def suggest_login(image: str) -> list[str]:
     file = f"{os.environ.get('DOCKER_CONFIG') or '~/.docker'}/config.json"
     entry = json.dumps({"auths": {registry: {"auth": "BASE64"}}})
     return [
-        f"if the registry needs a login: docker login {registry}",
+        f"if the registry needs a login: docker login {shlex.quote(registry)}",
         f"without the docker command, encode USER:PASSWORD as base64 and add to {file}: {entry}",
     ]
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import shlex
 import time
 from collections.abc import Collection, Mapping, Sequence
 from ipaddress import IPv4Network
@@ -123,7 +124,9 @@ class DockerCheckpoints:
             raise NotFound(
                 f"there is no checkpoint '{checkpoint}' of {cluster}",
                 evidence=[f"checkpoints: {names}"],
-                todo=[f"create it: kubedrill checkpoint {checkpoint} --name {cluster}"],
+                todo=[
+                    f"create it: kubedrill checkpoint {shlex.quote(checkpoint)} --name {cluster}"
+                ],
             )
         recipes: Mapping[str, Any] = index["nodes"]
         self.drop_helpers(cluster)
