@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import NamedTuple
 
-_NAMED_AT_MOST = 8
+from kubedrill.terminal.console import join_first
 
 
 class Omission(NamedTuple):
@@ -32,11 +32,4 @@ def list_by_reason(omissions: Iterable[Omission]) -> list[str]:
     names: dict[str, list[str]] = {}
     for omission in dict.fromkeys(omissions):
         names.setdefault(omission.reason, []).append(omission.name)
-    return [f"{reason}: {join_first_names(names[reason])}" for reason in names]
-
-
-def join_first_names(names: Sequence[str]) -> str:
-    """Return the first names of a list, and the number of the others."""
-    text = ", ".join(names[:_NAMED_AT_MOST])
-    more = len(names) - _NAMED_AT_MOST
-    return f"{text}, and {more} more" if more > 0 else text
+    return [f"{reason}: {join_first(names[reason])}" for reason in names]

@@ -122,7 +122,8 @@ def load(file: Path) -> Bench:
             f"{file} holds no figures of `kubedrill bench --json`",
             evidence=[f"{type(error).__name__}: {error}"],
             todo=[
-                f"measure again, with the old revision: kubedrill bench --json {shlex.quote(str(file))}"
+                "measure again, with the old revision: "
+                f"kubedrill bench --json {shlex.quote(str(file))}"
             ],
         ) from error
 

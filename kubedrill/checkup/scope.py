@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from kubedrill.application import omissions, webhooks
 from kubedrill.application.metadata import api_group, key_of, namespaced_name
-from kubedrill.application.omissions import Omission, join_first_names
+from kubedrill.application.omissions import Omission
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import NAMESPACE_ADVICE
 from kubedrill.checkup.findings import (
@@ -22,7 +22,7 @@ from kubedrill.checkup.findings import (
 from kubedrill.checkup.rules import RULES
 from kubedrill.config.spec import did_you_mean
 from kubedrill.kube.objects import Object
-from kubedrill.terminal.console import several
+from kubedrill.terminal.console import join_first, several
 
 _NOT_IN_FILES = "the running pods, "
 _NOT_IN_CLUSTERS = "a cluster's ConfigMaps, Secrets, roles, HTTPRoutes and other custom kinds, "
@@ -47,7 +47,7 @@ def describe_examined(inventory: Inventory) -> str:
     """Return the line that lists the examined workloads."""
     names = [str(workload) for workload in inventory.serving]
     workloads = (
-        f"{several(len(names), 'workload')} behind a Service ({join_first_names(names) or 'none'})"
+        f"{several(len(names), 'workload')} behind a Service ({join_first(names) or 'none'})"
     )
     return f"examined: {workloads}, and {several(len(inventory.budgets), 'PodDisruptionBudget')}"
 
@@ -77,7 +77,7 @@ def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) 
         objects = several(common, "object")
         if release:
             objects += f" of the release {release}"
-        yield f"compared {objects} with {join_first_names(old)}; {added} added, {removed} removed"
+        yield f"compared {objects} with {join_first(old)}; {added} added, {removed} removed"
 
 
 def describe_left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
@@ -88,7 +88,7 @@ def describe_left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) ->
         omitted.append(Omission("accepted", f"{finding.rule} of {finding.workload}"))
     lines = [*omissions.describe(omitted), *_describe_unexamined_kinds(inventory)]
     if inventory.mixed_namespaces:
-        others = join_first_names(inventory.mixed_namespaces)
+        others = join_first(inventory.mixed_namespaces)
         mixed = f"some objects name a namespace ({others}), and others were read as in default"
         lines.append(f"{mixed}; {NAMESPACE_ADVICE}")
     lines += _find_unknown_rules(inventory)

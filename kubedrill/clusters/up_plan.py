@@ -6,7 +6,7 @@ from kubedrill.bootstrap.repair.existing import ExistingNodes
 from kubedrill.config import reach, versions
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.terminal.console import several
+from kubedrill.terminal.console import join_first, several
 
 
 def describe(
@@ -61,7 +61,7 @@ def _describe_nodes(spec: ClusterSpec) -> str:
         counts.append("a load balancer")
     if spec.hollow:
         counts.append(several(spec.hollow, "hollow node"))
-    return f"{', '.join(counts[:-1])} and {counts[-1]} ({spec.kind.plural})"
+    return f"{join_first(counts, last=' and ')} ({spec.kind.plural})"
 
 
 def _describe_repairs(spec: ClusterSpec, survey: ExistingNodes) -> list[str]:

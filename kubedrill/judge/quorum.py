@@ -10,6 +10,7 @@ from kubedrill.judge import windows
 from kubedrill.results import observed
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import Requirement, Window
+from kubedrill.terminal.console import join_first
 
 # The `kind` of the requirement on the quorum, if that was lost.
 LOSS_KIND = "quorum"
@@ -165,4 +166,4 @@ def _explain_early_stop(stop: MemberStop, outages: Sequence[Window]) -> Explanat
 def _join_with_verb(members: Sequence[str]) -> str:
     """Return 'a was', or 'a and b were'."""
     verb = "were" if len(members) > 1 else "was"
-    return f"{' and '.join(members)} {verb}"
+    return f"{join_first(members, last=' and ')} {verb}"

@@ -50,7 +50,8 @@ def _require_valid_if_unseen(config: Path) -> None:
             f"{error.what}; this is a fault of kubedrill, and not of your cluster",
             evidence=error.evidence,
             todo=[
-                f"save the twin, and correct it: kubedrill up --like {shlex.quote(context)} --save DIRECTORY"
+                "save the twin, and correct it: "
+                f"kubedrill up --like {shlex.quote(context)} --save DIRECTORY"
             ],
         ) from None
 

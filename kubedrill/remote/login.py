@@ -84,7 +84,8 @@ class Login:
                 f"the context '{name}' names no cluster with a server",
                 evidence=[f"kubeconfig: {_join_paths(files)}"],
                 todo=[
-                    f"see how kubectl reads it: kubectl config view --minify --context {shlex.quote(name)}"
+                    "see how kubectl reads it: "
+                    f"kubectl config view --minify --context {shlex.quote(name)}"
                 ],
             )
         # If the environment sets a proxy for this server, make it explicit in the new kubeconfig.

@@ -108,7 +108,8 @@ def _download_wheels(release: AnsibleRelease, directory: Path) -> list[Path]:
             timeout=_DOWNLOAD_TIMEOUT,
         )
     except CommandFailed as error:
-        todo = f"check that this works: pip download {shlex.join(options)} ansible-core=={release.core}"
+        download = shlex.join(["pip", "download", *options, f"ansible-core=={release.core}"])
+        todo = f"check that this works: {download}"
         raise _make_build_error("pip could not fetch Ansible", error.output, todo) from error
     return sorted(directory.glob("*.whl"))
 

@@ -182,7 +182,8 @@ def _require_readable_hosts(
 
 def advise_on_group(group: str) -> str:
     """Return advice on how to assign nodes to an inventory group or host with `--group`."""
-    return f"add --group {shlex.quote(group)}=control-planes, =workers, =all, =none or a node, such as =worker-1"
+    name = shlex.quote(group)
+    return f"add --group {name}=control-planes, =workers, =all, =none or a node, such as =worker-1"
 
 
 def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:

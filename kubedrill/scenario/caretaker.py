@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -254,7 +253,7 @@ def warn_of_running_probe_pods(cluster: Cluster, console: Console) -> None:
             "probe pods are running. If their run was killed, remove them, "
             "and the headers that they send:"
         )
-        console.line(f"{kubectl} delete deployments,pods --selector {shlex.quote(selector)}")
+        console.line(f"{kubectl} delete deployments,pods --selector {selector}")
         console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
 
 

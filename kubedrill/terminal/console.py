@@ -56,10 +56,15 @@ def several(number: int, thing: str) -> str:
     return f"{number} {thing}{'' if number == 1 else 's'}"
 
 
-def join_first(names: Sequence[str], limit: int) -> str:
-    """Return the first names of a list, and the number of the others: 'a, b and 3 more'."""
-    text = ", ".join(names[:limit])
-    return f"{text} and {len(names) - limit} more" if len(names) > limit else text
+def join_first(names: Sequence[str], limit: int = 10, *, last: str = ", ") -> str:
+    """Return the first names of a list, and the number of the others: 'a, b and 3 more'.
+
+    Args:
+        last: what stands before the last name, if all are shown.
+    """
+    if len(names) > limit:
+        return f"{', '.join(names[:limit])} and {len(names) - limit} more"
+    return last.join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
 
 
 class Steps(Protocol):

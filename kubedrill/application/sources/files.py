@@ -129,11 +129,8 @@ class _Reader:
         if kustomization and not _holds_fixes(kustomization.parent):
             self.visited.add(os.path.realpath(kustomization.parent))
             data = rendering.render_kustomization(kustomization).encode()
-            self.add_data(
-                f"kubectl kustomize {shlex.quote(str(kustomization.parent))}",
-                data,
-                str(kustomization),
-            )
+            command = shlex.join(["kubectl", "kustomize", str(kustomization.parent)])
+            self.add_data(command, data, str(kustomization))
         else:
             for file in self._find_files(path):
                 # Read one byte more than is allowed, to detect a file that exceeds the limit.

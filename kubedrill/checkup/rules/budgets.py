@@ -21,6 +21,7 @@ from kubedrill.checkup.fixes.changes import change_spec
 from kubedrill.checkup.rules.pods import gets_second_pod
 from kubedrill.checkup.teams import Team, find_team, list_workloads_with_clients, represents_team
 from kubedrill.kube.objects import Object
+from kubedrill.terminal.console import join_first
 
 _DRAIN_BLOCKS_IMPACT = (
     "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
@@ -48,7 +49,8 @@ def two_budgets(inventory: Inventory) -> Iterator[Problem]:
     advice = "only you know which one is meant; delete the others, or narrow their selectors"
     for workload in filter(_is_drained, inventory.workloads):
         if len(workload.budgets) > 1:
-            summary = f"its pods have several PodDisruptionBudgets: {_join_names(workload.budgets)}"
+            names = join_first([str(budget) for budget in workload.budgets])
+            summary = f"its pods have several PodDisruptionBudgets: {names}"
             yield Problem(
                 workload,
                 summary,
@@ -71,7 +73,7 @@ def _find_strays_with_several_budgets(
     reported = set()
     for pod in inventory.unowned_pods:
         budgets = budgets_by_pod_id.get(id(pod), [])
-        names = _join_names(budgets)
+        names = join_first([str(budget) for budget in budgets])
         if len(budgets) > 1 and names not in reported:
             reported.add(names)
             summary = f"the pod {pod['metadata']['name']} has several PodDisruptionBudgets: {names}"
@@ -82,10 +84,6 @@ def _find_strays_with_several_budgets(
 
 def _list_names(budgets: Sequence[Budget]) -> list[str]:
     return [budget.item["metadata"]["name"] for budget in budgets]
-
-
-def _join_names(budgets: Sequence[Budget]) -> str:
-    return ", ".join(str(budget) for budget in budgets)
 
 
 def _is_drained(workload: Workload) -> bool:

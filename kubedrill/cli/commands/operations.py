@@ -314,7 +314,8 @@ def _list_checkpoints(console: Console, name: str) -> None:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)
     else:
         console.line(
-            f"{name} has no checkpoint; create one with: kubedrill checkpoint NAME --name {shlex.quote(name)}"
+            f"{name} has no checkpoint; "
+            f"create one with: kubedrill checkpoint NAME --name {shlex.quote(name)}"
         )
 
 

@@ -17,7 +17,7 @@ from kubedrill.kube.network import API_PORT, FLANNEL_NAMESPACE, to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Steps
+from kubedrill.terminal.console import Steps, join_first
 
 # Path on a control plane of the kubeadm configuration with the new endpoint.
 CONFIG_PATH = "/etc/kubernetes/kubeadm-entrance.yaml"
@@ -77,18 +77,13 @@ def move(
         )
 
     daemons = _list_daemons(flannel=flannel, proxy=proxy)
-    clients = _join_with_and(["kubelets", "kubeconfigs", *daemons])
+    clients = join_first(["kubelets", "kubeconfigs", *daemons], last=" and ")
     with console.step(f"moving {clients} to {new_address}"):
         _replace_address_in_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
             set_variable = ["set", "env", "daemonset", _FLANNEL_DAEMONSET, variable]
             first_control_plane.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, *set_variable])
-
-
-def _join_with_and(names: Sequence[str]) -> str:
-    """Return two or more names as a phrase: 'a, b and c'."""
-    return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
 def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:

@@ -25,6 +25,7 @@ from kubedrill.terminal.console import join_first
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")
 REACTION_COLUMNS = ("reaction", "before the fault", "after it")
 _UNMEASURED = "not measured"
+_MAX_NAMED = 3
 _STATE_SUFFIXES = {"failed": ": FAIL", "undecided": ": UNDECIDED", "known": ": known"}
 
 
@@ -120,7 +121,7 @@ class ControllerRow:
     def _describe_deafness(self) -> str:
         pod, *other_pods = self.deaf
         others = f", like {len(other_pods)} more of {self.name}" if other_pods else ""
-        kinds = _join_names(pod.kinds)
+        kinds = join_first(pod.kinds, _MAX_NAMED, last=" and ")
         if pod.is_stale:
             problem = f"kept its cache of {kinds} from before the restore{others}"
             return f"{pod.name} {problem}; fix: {STALE_CACHE_ADVICE}"
@@ -326,7 +327,8 @@ def describe_pass(requirements: Iterable[Requirement]) -> str:
     unmeasured = sorted(
         {item.name for item in observations if isinstance(item, Unmeasured)} - names
     )
-    return f"{text}; {_UNMEASURED}: {_join_names(unmeasured)}" if unmeasured else text
+    names = join_first(unmeasured, _MAX_NAMED, last=" and ")
+    return f"{text}; {_UNMEASURED}: {names}" if unmeasured else text
 
 
 def sum_up(requirements: Sequence[Requirement]) -> str:
@@ -338,7 +340,8 @@ def sum_up(requirements: Sequence[Requirement]) -> str:
             first, *others = observations
             line = f"controllers{_STATE_SUFFIXES[bad_state]}: {first.describe()}"
             if others:
-                line += f"; also: {_join_names([item.name for item in others])}"
+                names = join_first([item.name for item in others], _MAX_NAMED, last=" and ")
+                line += f"; also: {names}"
             return line
     return f"controllers: PASS: {describe_pass(requirements) or 'each reaction came in time'}"
 
@@ -348,7 +351,8 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
     if not rows or not all(row.is_ok for row in rows):
         return ""
     if not reactions:
-        untested = f"no reaction of {_join_names([row.name for row in rows])} was tested"
+        names = join_first([row.name for row in rows], _MAX_NAMED, last=" and ")
+        untested = f"no reaction of {names} was tested"
         return (
             f"{untested}, and a controller can watch and still hang; "
             "add one to `reactions` in rehearse.yaml"
@@ -359,13 +363,6 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
 def _describe_limit(timed: ControllerRow | ReactionTime) -> str:
     known = f", or {timed.known:g} s by the baseline" if timed.known else ""
     return f"(allowed: {timed.limit:g} s{known})"
-
-
-def _join_names(names: Sequence[str]) -> str:
-    """Return 'a, b and c', or 'a, b, c and 2 more'."""
-    if len(names) > 3:
-        return join_first(names, 3)
-    return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
 
 
 def _describe_time(seconds: float | None) -> str:

@@ -13,7 +13,6 @@ from kubedrill.application import ports, routes, shapes
 from kubedrill.application import settings as pod_settings
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.objects import Located
-from kubedrill.application.omissions import join_first_names
 from kubedrill.application.requests import KUBELET_SUCCESS_CODES
 from kubedrill.application.routes import RouteRule
 from kubedrill.application.workloads import Inventory, Workload
@@ -26,6 +25,7 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.report.formatting import count
 from kubedrill.results.run import RunOmission
+from kubedrill.terminal.console import join_first
 
 MAX_ROUTES = 20
 # The name of kubedrill's own Traefik pod, of its Service and of its ingress class.
@@ -135,7 +135,7 @@ def plan_routes(
                 planned_routes.setdefault(route.name, route)
     omissions = [RunOmission("request", "", text) for text in dict.fromkeys(unsendable)]
     if surplus:
-        names = join_first_names(list(dict.fromkeys(surplus)))
+        names = join_first(list(dict.fromkeys(surplus)))
         text = f"not measured, since a rehearsal takes {MAX_ROUTES} routes: {names}"
         omissions.append(RunOmission("untested", "more-routes", text))
     return PlannedRoutes(tuple(planned_routes.values()), tuple(omissions), tuple(broken))

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
 from kubedrill.application.metadata import namespaced_name
-from kubedrill.application.omissions import join_first_names
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
@@ -20,6 +19,7 @@ from kubedrill.rehearsal.plan.given_limits import ALL_ROWS
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.results.run import RunOmission
 from kubedrill.system import redaction
+from kubedrill.terminal.console import join_first
 
 
 @dataclass(frozen=True)
@@ -214,7 +214,7 @@ class _TableBuilder:
         surplus = [str(workload) for workload in workloads[service_probes.MAX_PROBES :]]
         if surplus:
             limit = f"a rehearsal takes {service_probes.MAX_PROBES} workloads without a Service"
-            text = f"not measured, since {limit}: {join_first_names(surplus)}"
+            text = f"not measured, since {limit}: {join_first(surplus)}"
             self.omissions.append(RunOmission("untested", "more-workloads", text))
 
     def build(self, inventory: Inventory) -> Rows:

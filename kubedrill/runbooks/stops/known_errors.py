@@ -240,7 +240,8 @@ def _find_missing_group(step: FailedStep, context: StopContext) -> StopCause | N
     return StopCause(
         StopSide.UNKNOWN,
         f"a dictionary lacks the key {shown}" if shown else "a dictionary lacks a key",
-        f"if the key is a group, add --group {shlex.quote(shown or 'NAME')}=control-planes, or =workers; "
+        "if the key is a group, "
+        f"add --group {shlex.quote(shown or 'NAME')}=control-planes, or =workers; "
         'if your inventory sets it, add --arguments="-i FILE"',
     )
 

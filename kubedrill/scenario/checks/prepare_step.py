@@ -18,10 +18,11 @@ from kubedrill.results.run import RunOmission
 from kubedrill.runbooks import loading, manifests, work
 from kubedrill.runbooks.preparing import records
 from kubedrill.scenario.checks import wholeness
-from kubedrill.scenario.checks.runbook_session import RunbookSession, join_first_items
+from kubedrill.scenario.checks.runbook_session import RunbookSession
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import join_first
 
 # Seconds in which the cluster must be healthy after the preparation.
 _HEALTH_TIMEOUT = 180
@@ -113,8 +114,9 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
     if not others:
         return None
     return Flaw(
-        f"the firewall kept it from {join_first_items(others)}",
-        f"put what it needs into its directory; if that does not matter, add --accept {shlex.quote(others[0])}",
+        f"the firewall kept it from {join_first(others)}",
+        "put what it needs into its directory; "
+        f"if that does not matter, add --accept {shlex.quote(others[0])}",
     )
 
 
@@ -145,5 +147,5 @@ def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
         return Flaw(problem, _LEAVE_IT_WORKING)
     cordoned = list(wholeness.list_cordoned(lab))
     if cordoned:
-        return Flaw(f"it left {join_first_items(cordoned)} cordoned", _LEAVE_IT_WORKING)
+        return Flaw(f"it left {join_first(cordoned)} cordoned", _LEAVE_IT_WORKING)
     return None

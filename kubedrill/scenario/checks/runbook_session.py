@@ -226,7 +226,7 @@ class RunbookSession:
                 lab.note(note)
         left_out = [f"{path} ({why})" for path, why in self._files.left_out.items()]
         if left_out:
-            text = f"left out of the runbook's directory: {join_first_items(left_out)}"
+            text = f"left out of the runbook's directory: {join_first(left_out)}"
             lab.omit(text, kind="file")
         for note in loaded.notes:
             lab.note(printable(note))
@@ -247,7 +247,7 @@ class RunbookSession:
         own_files = self._preparation.own_files
         if own_files and own_files.left_out:
             left_out = [f"{path} ({why})" for path, why in own_files.left_out.items()]
-            text = f"left out of the preparation's directory: {join_first_items(left_out)}"
+            text = f"left out of the preparation's directory: {join_first(left_out)}"
             self._lab.omit(text, kind="file")
         return session
 
@@ -355,7 +355,7 @@ class RunbookSession:
         self.ended_at = self._lab.now()
         self._read_blocked()
         if leftovers:
-            jobs = join_first_items(leftovers)
+            jobs = join_first(leftovers)
             self.problem = f"it left {jobs}, still pending after {_BACKGROUND_TIMEOUT} s"
             self._stop = diagnosis.JOBS_LEFT
 
@@ -397,7 +397,7 @@ class RunbookSession:
         unaccepted = sorted(
             {*self.list_blocked_targets()} - {*self._lab.internal.accepted_omissions}
         )
-        return f"the firewall kept it from {join_first_items(unaccepted)}" if unaccepted else ""
+        return f"the firewall kept it from {join_first(unaccepted)}" if unaccepted else ""
 
     def judge_stop(
         self, explain: Callable[[FailedStep], StopCause | None] = lambda _: None
@@ -554,7 +554,7 @@ class RunbookSession:
         sources_by_targets: dict[str, list[str]] = {}
         for source, targets in self._node_traffic.items():
             if targets:
-                sources_by_targets.setdefault(join_first_items(targets), []).append(source)
+                sources_by_targets.setdefault(join_first(targets), []).append(source)
         for named_targets, sources in sources_by_targets.items():
             text = f"the firewall kept {', '.join(sources)} from: {named_targets}"
             self._lab.omit(text, kind="node-traffic")
@@ -603,7 +603,3 @@ def _is_down(node: Node) -> bool:
         return node.state() != "running"
     except KubedrillError:
         return False
-
-
-def join_first_items(items: Sequence[str]) -> str:
-    return join_first(items, _MAX_NAMED_ITEMS)

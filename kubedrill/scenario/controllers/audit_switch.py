@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
-from kubedrill.application.omissions import join_first_names
 from kubedrill.errors import TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.control_plane import api_server
@@ -25,6 +24,7 @@ from kubedrill.scenario.controllers import audit_log, workloads
 from kubedrill.scenario.controllers.demands import DEFAULT_LIMIT_SECONDS
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
+from kubedrill.terminal.console import join_first
 
 # Matches the API server's metric of open watches, and captures the resource and the count. Watches
 # of single objects are left out: kubelets have some for each pod, and pods come and go.
@@ -148,5 +148,5 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
     elif lost_resources:
         lab.note(
             "no pod of yours had a connection to the API, but since its restart for the audit log "
-            f"there are fewer watches of {join_first_names(sorted(lost_resources))}"
+            f"there are fewer watches of {join_first(sorted(lost_resources))}"
         )

@@ -306,7 +306,8 @@ class RemoteCaretaker(Caretaker):
                 self.console.say(
                     f"kubedrill's objects could not be removed: {error.what}; "
                     "the next run removes them, or: "
-                    f"kubectl --context {shlex.quote(self._foreign.login.context)} delete namespace {namespace}"
+                    f"kubectl --context {shlex.quote(self._foreign.login.context)} "
+                    f"delete namespace {namespace}"
                 )
         if stuck_error:
             raise stuck_error

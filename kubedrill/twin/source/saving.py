@@ -101,6 +101,7 @@ def _read_source(context: str, environment: Environment) -> SourceSurvey:
             f"cannot read the cluster {context}; nothing was created",
             evidence=[error.what, *error.evidence],
             todo=[
-                f"see whether kubectl reaches it: kubectl --context {shlex.quote(context)} get nodes"
+                "see whether kubectl reaches it: "
+                f"kubectl --context {shlex.quote(context)} get nodes"
             ],
         ) from error

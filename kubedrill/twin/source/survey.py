@@ -177,7 +177,8 @@ def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
         return
     todo = [
         f"check your workloads there: kubedrill checkup --context {shlex.quote(context)}",
-        f"run the drills that need no control plane: kubedrill scenario drain --context {shlex.quote(context)}",
+        "run the drills that need no control plane: "
+        f"kubedrill scenario drain --context {shlex.quote(context)}",
         "rehearse failures of your application: kubedrill rehearse --filename MANIFESTS",
     ]
     are_pods_forbidden = survey.mirror_pods is None

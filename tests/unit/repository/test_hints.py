@@ -33,11 +33,13 @@ DELETING_COMMANDS = ("checkpoint", "down", "remove-node", "restore")
 WITHOUT_CLUSTER = (ROOT / "kubedrill/cli/habits.py", syllabus.LESSONS)
 # Prose, a colon or "add", and then a command or a flag that has not ended.
 ADVICE = re.compile(
-    r"(?:[a-z)]:|\badd) (?:--[a-z]|(?:kubedrill|kubectl|docker|helm|git|sudo|curl|fuser|less|mv|cp"
-    r"|rm|mkdir|chmod|chown|zstd|\{engine.program\(\)\}) )[^;,:]*(?<=[ =])$"
+    r"(?:[a-z)]:|\badd) (?:--[a-z]|(?:kubedrill|kubectl|docker|helm|sudo|curl|fuser|less|mv|cp"
+    r"|rm|mkdir|chmod|chown|zstd|\{engine.program\(\)\}) )[^;,:']*(?<=[ =])$"
 )
 # Names of values that may hold any character. Names of clusters and nodes are validated.
-FREE_TEXT = re.compile(r"path|file|director|folder|parent|\blog\b|context|image\b|source\}|seed")
+FREE_TEXT = re.compile(
+    r"path|file|director|folder|[a-z)]\.parent|\blog\b|context|seed|(image|source)\}"
+)
 
 
 @functools.cache

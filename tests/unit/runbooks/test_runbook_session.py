@@ -23,7 +23,7 @@ from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.upgrades import repository
 from kubedrill.runbooks.work import Work
-from kubedrill.scenario.checks.runbook_session import RunbookSession, join_first_items
+from kubedrill.scenario.checks.runbook_session import RunbookSession
 
 world = run_world.world  # a fixture
 runbook_world = worlds.runbook_world  # a fixture
@@ -448,8 +448,3 @@ def test_all_traffic_of_the_jump_host_is_the_runbooks(bench: Bench, cluster: Run
     cluster.block("jump-host", "a.example", "-")
     cluster.block(WORKER, "b.example", "-")
     assert bench.run().describe_block() == "the firewall kept it from a.example"
-
-
-def test_a_long_list_is_cut_after_ten_items() -> None:
-    assert join_first_items("abcdefghij") == "a, b, c, d, e, f, g, h, i, j"
-    assert join_first_items("abcdefghijk") == "a, b, c, d, e, f, g, h, i, j and 1 more"

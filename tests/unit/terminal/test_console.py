@@ -9,7 +9,7 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.system.masking import masks
 from kubedrill.terminal import console
-from kubedrill.terminal.console import Console, Passing, several
+from kubedrill.terminal.console import Console, Passing, join_first, several
 
 Capture = pytest.CaptureFixture[str]
 
@@ -137,6 +137,13 @@ class TestPassing:
             "step 30",
             "step 60",
         ]
+
+
+def test_lists_of_names() -> None:
+    assert join_first("abcdefghij") == "a, b, c, d, e, f, g, h, i, j"
+    assert join_first("abcdefghijk") == "a, b, c, d, e, f, g, h, i, j and 1 more"
+    phrases = [join_first("abcd"[:count], 3, last=" and ") for count in range(5)]
+    assert phrases == ["", "a", "a and b", "a, b and c", "a, b, c and 1 more"]
 
 
 def test_numbers_of_things() -> None:
