@@ -12,7 +12,7 @@ _GAP = 2
 # More columns than any line has, so that rich neither wraps nor crops.
 _UNLIMITED = 1 << 30
 # A longer word or command in the last column runs past the edge, and does not squeeze the others.
-_MAX_LAST_PIECE_WIDTH = 24
+_MAX_LAST_PIECE_WIDTH = 12
 
 
 def align(rows: Sequence[Sequence[str]], width: int = _UNLIMITED) -> list[str]:

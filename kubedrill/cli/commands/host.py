@@ -206,7 +206,8 @@ def pod_image(
 
     pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
-        command = f"kubedrill up --provider {PODS} --context CTX --image {shlex.quote(pushed_name)}"
+        image = shlex.quote(str(pushed_name))
+        command = f"kubedrill up --provider {PODS} --context CTX --image {image}"
         console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds the image; load it into each host: docs/nodes-as-pods.md")

@@ -41,7 +41,7 @@ def export_probe_image(console: Console, target: str, *, overwrite: bool) -> Non
 
     pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
-        command = f"kubedrill measure --context NAME --image {shlex.quote(pushed_name)}"
+        command = f"kubedrill measure --context NAME --image {shlex.quote(str(pushed_name))}"
         console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds {HELLO}")

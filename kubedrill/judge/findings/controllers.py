@@ -327,8 +327,8 @@ def describe_pass(requirements: Iterable[Requirement]) -> str:
     unmeasured = sorted(
         {item.name for item in observations if isinstance(item, Unmeasured)} - names
     )
-    names = join_first(unmeasured, _MAX_NAMED, last=" and ")
-    return f"{text}; {_UNMEASURED}: {names}" if unmeasured else text
+    listed = join_first(unmeasured, _MAX_NAMED, last=" and ")
+    return f"{text}; {_UNMEASURED}: {listed}" if unmeasured else text
 
 
 def sum_up(requirements: Sequence[Requirement]) -> str:
