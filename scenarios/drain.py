@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import durationpy
+
 from kubedrill.api import (
     NODE_PORT_PROBE,
     POD_SERVICE_PROBE,
@@ -66,7 +68,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     ]
     if at_least != 0:  # 0 asks for no PodDisruptionBudget
         objects.append(workload.budget("hello", at_least))
-    lab.probe_limits.hello_linger_seconds = float(linger.removesuffix("s"))
+    lab.probe_limits.hello_linger_seconds = durationpy.from_str(linger).total_seconds()
     lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
     return lab.target(victim or _find_node_with_pod(lab, pods, candidates))

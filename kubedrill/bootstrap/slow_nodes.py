@@ -11,6 +11,7 @@ import math
 from typing import Any
 
 from kubedrill.config import versions
+from kubedrill.config.quantities import parse_duration
 from kubedrill.providers import speed
 
 # Seconds without a heartbeat after which the controller manager marks a node NotReady (the default
@@ -43,7 +44,8 @@ def slowdown_from_timeout(api_call: str) -> float:
 
     This reverses `kubeadm_timeouts`. Because of the cap there, a result of 25 means 25 or more.
     """
-    return round(float(api_call.removesuffix("s")) / _API_CALL_SECONDS, 1)
+    seconds = parse_duration(api_call) or _API_CALL_SECONDS
+    return round(seconds / _API_CALL_SECONDS, 1)
 
 
 def etcd_flags(slow: float, members: int) -> dict[str, str]:

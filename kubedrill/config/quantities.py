@@ -1,11 +1,14 @@
 """Parse Kubernetes quantities, such as 500m and 2Gi, and Go durations, such as 1m30s.
 
-The grammar of quantities is in k8s.io/apimachinery/pkg/api/resource/quantity.go.
+The grammar of quantities is in k8s.io/apimachinery/pkg/api/resource/quantity.go. The parser of
+the `kubernetes` library would cost each command 225 ms to import.
 """
 
 from __future__ import annotations
 
 import re
+
+import durationpy
 
 _FACTORS = {
     "n": 1e-9,
@@ -27,10 +30,8 @@ _FACTORS = {
 _NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)"
 _WITH_SUFFIX = re.compile(rf"(?P<number>{_NUMBER})(?P<suffix>{'|'.join(_FACTORS)})")
 _WITHOUT_SUFFIX = re.compile(rf"{_NUMBER}(?:[eE][-+]?\d+)?")
-_SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
-_DURATION_NUMBER = r"(\d+\.?\d*|\.\d+)"
-_DURATION_UNIT = r"(ms|[hms])"
-_DURATION = re.compile(f"({_DURATION_NUMBER}{_DURATION_UNIT})+")
+# Units that durationpy knows and Go does not. A mistyped '500mm' would be 500 months.
+_CALENDAR_UNIT = re.compile("d|w|mm|y")
 
 
 def is_quantity(quantity: object) -> bool:
@@ -50,12 +51,11 @@ def parse_quantity(quantity: object) -> float:
     return float(parts["number"]) * _FACTORS[parts["suffix"]]
 
 
-def is_duration(value: object) -> bool:
-    """Return whether a value is a duration with units, such as '1m30s'."""
-    return isinstance(value, str) and bool(_DURATION.fullmatch(value))
-
-
-def parse_duration(text: str, unit: str = "s") -> float:
-    """Return the seconds of '1m30s'; 0 for a text without numbers. A bare number is in `unit`."""
-    parts = re.findall(f"{_DURATION_NUMBER}{_DURATION_UNIT}?", text)
-    return sum(float(number) * _SECONDS_PER_UNIT[own_unit or unit] for number, own_unit in parts)
+def parse_duration(value: object) -> float | None:
+    """Return the seconds of a duration such as '1m30s'; None if Go would refuse the value."""
+    if not isinstance(value, str) or _CALENDAR_UNIT.search(value):
+        return None
+    try:
+        return durationpy.from_str(value).total_seconds()
+    except ValueError:
+        return None

@@ -162,4 +162,4 @@ def parse_seconds(value: object, unit: str = "s") -> float:
     """
     if isinstance(value, list):
         value = value[-1]
-    return parse_duration(str(value), unit)
+    return parse_duration(value) or parse_duration(f"{value}{unit}") or 0.0

@@ -6,8 +6,7 @@ report.
 
 from __future__ import annotations
 
-import re
-
+from kubedrill.config.quantities import parse_duration
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.judge.words import notes
@@ -16,7 +15,6 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import until
 
 NAME = notes.MEASURE_DRILL
-_SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 # Seconds without a response after which the event log says so.
 _SILENT_SECONDS = 1.0
 _BASELINE_SECONDS = 5
@@ -24,11 +22,10 @@ _BASELINE_SECONDS = 5
 
 def duration(text: str) -> float:
     """Return the seconds of a duration such as 90s, 10m or 1h30m."""
-    parts = re.findall(r"(\d+(?:\.\d+)?)(ms|[hms])", text)
-    understood_text = "".join(number + unit for number, unit in parts)
-    if not parts or understood_text != text:
+    seconds = parse_duration(text)
+    if seconds is None or seconds < 0:
         raise InvalidSpec(f"'{text}' is not a duration", todo=["write 0.5s, 90s, 10m or 1h30m"])
-    return sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in parts)
+    return seconds
 
 
 def measurement(seconds: float) -> Scenario:

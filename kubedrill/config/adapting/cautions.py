@@ -21,7 +21,7 @@ def add_warnings(spec: ClusterSpec) -> ClusterSpec:
     periods = [spec.extra_args.get("kubeletConfig", {}).get(_GRACE_PERIOD_FIELD)]
     for edits in spec.imported.edits.values():
         periods += [edit.value for edit in edits if edit.name == _GRACE_PERIOD_FIELD]
-    is_too_long = any(parse_duration(str(period)) > _LOGIND_SECONDS for period in periods)
+    is_too_long = any((parse_duration(period) or 0) > _LOGIND_SECONDS for period in periods)
     if not is_too_long or _SHUTDOWN_WARNING in spec.imported.changes:
         return spec
     imported = spec.imported.with_files({}, changes=[_SHUTDOWN_WARNING])

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.config.quantities import is_duration, parse_duration
+from kubedrill.config.quantities import parse_duration
 
 # Values by the path of their field, such as 'logging.verbosity'.
 Fields = dict[str, Any]
@@ -167,8 +167,9 @@ def is_default(path: str, value: object, defaults: Fields) -> bool:
 
 def is_same(first: object, second: object) -> bool:
     """Return whether two values of a field mean the same, as '60s' and '1m0s' do."""
-    if is_duration(first) and is_duration(second):
-        return parse_duration(str(first)) == parse_duration(str(second))
+    seconds = parse_duration(first)
+    if seconds is not None:
+        return seconds == parse_duration(second)
     return first == second
 
 

@@ -18,13 +18,21 @@ make, world = lab_world.make, lab_world.world  # fixtures
 
 @pytest.mark.parametrize(
     ("text", "seconds"),
-    [("90s", 90), ("0.5s", 0.5), ("500ms", 0.5), ("10m", 600), ("1h30m", 5400), ("2h", 7200)],
+    [
+        ("90s", 90),
+        ("0.5s", 0.5),
+        ("500ms", 0.5),
+        ("500us", 0.0005),
+        ("10m", 600),
+        ("1h30m", 5400),
+        ("2h", 7200),
+    ],
 )
 def test_durations(text: str, seconds: float) -> None:
     assert measure.duration(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "10", "m", "10 m", "-5s", "5x", "5sx", "1.h"])
+@pytest.mark.parametrize("text", ["", "10", "m", "10 m", "-5s", "5x", "5sx", "500mm"])
 def test_what_is_no_duration(text: str) -> None:
     with pytest.raises(InvalidSpec):
         measure.duration(text)
