@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import functools
 
-from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import facts
 from kubedrill.host.docker import docker_socket
 
@@ -18,13 +17,7 @@ def node_architecture() -> str:
 
     If Docker does not answer, the architecture of this host is returned.
     """
-    try:
-        status, version = docker_socket.call(docker_socket.local_socket(), "GET", "/version")
-    except (OSError, DaemonUnavailable):
-        return facts.architecture()
-    if status == 200 and "Arch" in version:
-        return str(version["Arch"])
-    return facts.architecture()
+    return str(docker_socket.query("/version").get("Arch") or facts.architecture())
 
 
 def can_run_node_binaries() -> bool:

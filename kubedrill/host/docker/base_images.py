@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import processor, proxy, tls
 from kubedrill.host.docker import docker_socket, engine, podman
 from kubedrill.system import shell
@@ -79,7 +78,7 @@ def inspect(image: str) -> Mapping[str, Any]:
 
     Empty if the image is missing, or Docker does not respond.
     """
-    return _get_from_docker(f"/images/{image}/json")
+    return docker_socket.query(f"/images/{image}/json", _REGISTRY_TIMEOUT)
 
 
 def has_node_architecture(details: Mapping[str, Any]) -> bool:
@@ -95,9 +94,9 @@ def find_registry_digest(image: str) -> str:
     The Docker daemon sends the request, so its proxy and mirrors apply.
     """
     if engine.current() is engine.PODMAN:
-        manifest_list = _get_from_docker(podman.build_manifest_request(image))
+        manifest_list = docker_socket.query(podman.build_manifest_request(image), _REGISTRY_TIMEOUT)
         return podman.find_digest(manifest_list, processor.node_architecture())
-    distribution = _get_from_docker(f"/distribution/{image}/json")
+    distribution = docker_socket.query(f"/distribution/{image}/json", _REGISTRY_TIMEOUT)
     platforms = distribution.get("Platforms") or ()
     architectures = [platform.get("architecture") for platform in platforms]
     if processor.node_architecture() not in architectures:
@@ -155,14 +154,3 @@ def list_loopback_proxies(settings: Mapping[str, str]) -> list[str]:
         for name, value in settings.items()
         if "://" in value and proxy.is_loopback({"http": value})
     ]
-
-
-def _get_from_docker(request: str) -> Mapping[str, Any]:
-    """Return the JSON response to a GET request to Docker's API; {} on any failure."""
-    try:
-        status, response = docker_socket.call(
-            docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT
-        )
-    except (OSError, DaemonUnavailable):
-        return {}
-    return response if status == 200 else {}

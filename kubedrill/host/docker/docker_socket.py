@@ -1,26 +1,31 @@
-"""Find the Docker daemon's address as the docker command does, and send it raw HTTP requests.
+"""Find the Docker daemon's address as the docker command does, and query a daemon's socket.
 
-This module avoids the Docker SDK, which is slow to import.
+The Docker SDK's reader of contexts does not fit: it finds none without a config.json, and drops TLS
+if a context has a CA but no client certificate (docker 7.2).
 """
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import hashlib
 import json
 import os
-import re
 import socket
 import struct
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 from urllib.parse import urlsplit
 
 from kubedrill.errors import DaemonUnavailable
 from kubedrill.host.docker import podman
 from kubedrill.host.prerequisites import program_path
+
+if TYPE_CHECKING:
+    from urllib3 import BaseHTTPResponse
+    from urllib3.connection import HTTPConnection
 
 DEFAULT_SOCKET = Path("/var/run/docker.sock")
 _UNIX_SCHEME = "unix://"
@@ -198,55 +203,28 @@ def _context_id(name: str) -> str:
 def ping(path: Path) -> Answer:
     """Ping Docker on a unix socket: it answers, is silent, or is forbidden to this user."""
     try:
-        status_line, _, _ = _send_ping(path).partition(b"\n")
+        response = _get(path, "/_ping", _PING_SECONDS)
     except PermissionError:
         return "forbidden"
     except OSError:
         return "silent"
-    return "answers" if b" 200 " in status_line else "silent"
+    return "answers" if response.status == 200 else "silent"
 
 
-def read_ping_headers(path: Path) -> bytes:
-    """Return the headers of the response to a ping, in lower case. Empty without a response."""
+def is_served_by_podman(path: Path) -> bool:
     try:
-        return _send_ping(path).lower()
+        return podman.PING_HEADER in _get(path, "/_ping", _PING_SECONDS).headers
     except OSError:
-        return b""
+        return False
 
 
-def _send_ping(path: Path) -> bytes:
-    with socket.socket(socket.AF_UNIX) as client:
-        client.settimeout(_PING_SECONDS)
-        client.connect(str(path))
-        client.sendall(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")
-        return _read_response_headers(client)
-
-
-def call(
-    path: Path, method: str, request: str, body: object = None, *, timeout: float | None = None
-) -> tuple[int, dict[str, Any]]:
-    """Send a request, and return the HTTP status and the answer's JSON object, which may be empty.
-
-    Args:
-        path: Docker's unix socket.
-        request: the URL path of the request.
-
-    Raises:
-        OSError: Docker does not answer.
-    """
-    content = b"" if body is None else json.dumps(body).encode()
-    with socket.socket(socket.AF_UNIX) as client:
-        client.settimeout(timeout or _CALL_SECONDS)
-        client.connect(str(path))
-        client.sendall(_http_request(f"{method} {request} HTTP/1.0", content))
-        with client.makefile("rb") as stream:
-            response = stream.read()
-    headers, _, text = response.partition(b"\r\n\r\n")
-    status_line = re.match(rb"HTTP/1\.. (?P<status>\d+)", headers)
-    if status_line is None:
-        raise ConnectionError(f"{path} gave no response")
-    payload = json.loads(text) if text.strip().startswith(b"{") else {}
-    return int(status_line["status"]), payload
+def query(url_path: str, timeout: float = _CALL_SECONDS) -> Mapping[str, Any]:
+    """Return the JSON response to a GET request to Docker's API; {} on any failure."""
+    try:
+        response = _get(local_socket(), url_path, timeout)
+        return response.json() if response.status == 200 else {}
+    except (OSError, ValueError, DaemonUnavailable):
+        return {}
 
 
 def hijack_connection(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
@@ -255,44 +233,51 @@ def hijack_connection(path: Path, request: str, body: str, timeout: float) -> so
     Docker calls this hijacking; it connects to the streams of a command in a container. `path` is
     Docker's socket, and `request` is the URL path. Returns None if Docker refuses.
 
+    The SDK's exec_start buffers the response, and loses the output that arrives with the headers:
+    that of 10 in 10 short commands, if this process is held up for 0.1 s.
+
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Exec/operation/ExecStart
     """
-    client = socket.socket(socket.AF_UNIX)
-    try:
-        client.settimeout(timeout)
-        client.connect(str(path))
-        upgrade = ("Connection: Upgrade", "Upgrade: tcp")
-        client.sendall(_http_request(f"POST {request} HTTP/1.1", body.encode(), *upgrade))
-        response = _read_response_headers(client)
-        if re.fullmatch(rb"HTTP/1\.. (101|200) .*\r\n\r\n", response, flags=re.DOTALL):
-            client.settimeout(None)
-            return client
-    except OSError:
-        pass
-    client.close()
+    from http.client import parse_headers
+
+    headers = {"Content-Type": "application/json", "Connection": "Upgrade", "Upgrade": "tcp"}
+    with contextlib.suppress(OSError), _connect(path, timeout) as connection:
+        connection.request("POST", request, body, headers)
+        with connection.sock.makefile("rb", buffering=0) as response:
+            status_line = response.readline()
+            parse_headers(response)
+        if status_line.split()[1:2] in ([b"101"], [b"200"]):
+            stream: socket.socket = connection.sock.dup()
+            stream.settimeout(None)
+            return stream
     return None
 
 
-def _read_response_headers(client: socket.socket) -> bytes:
-    """Read an HTTP response's headers byte by byte, so that the stream after them stays unread."""
-    headers = b""
-    while not headers.endswith(b"\r\n\r\n"):
-        byte = client.recv(1)
-        if not byte:
-            break
-        headers += byte
-    return headers
+def _get(path: Path, url_path: str, timeout: float) -> BaseHTTPResponse:
+    with _connect(path, timeout) as connection:
+        connection.request("GET", url_path)
+        return connection.getresponse()
 
 
-def _http_request(first_line: str, body: bytes, *headers: str) -> bytes:
-    head = [
-        first_line,
-        "Host: docker",
-        "Content-Type: application/json",
-        *headers,
-        f"Content-Length: {len(body)}",
-    ]
-    return "\r\n".join(head).encode() + b"\r\n\r\n" + body
+@contextlib.contextmanager
+def _connect(path: Path, timeout: float) -> Iterator[HTTPConnection]:
+    """Yield the SDK's connection to a socket. Any failure of it raises an OSError.
+
+    The SDK's whole client would also read the user's logins, and fail if one is malformed.
+    """
+    # These imports take 0.1 s, and many commands need only the address.
+    from http.client import HTTPException
+
+    from docker import transport
+    from urllib3.exceptions import HTTPError
+
+    connection = transport.unixconn.UnixHTTPConnection("", str(path), timeout)
+    try:
+        yield connection
+    except (HTTPException, HTTPError) as error:
+        raise ConnectionError(f"{path} gave no valid response") from error
+    finally:
+        connection.close()
 
 
 def docker_responds() -> bool:

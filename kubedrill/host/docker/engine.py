@@ -48,7 +48,7 @@ def _identify(address: str, socket: Path | None) -> ContainerEngine:
     # The package podman-docker makes Docker's socket a link to Podman's.
     if Path(os.path.realpath(socket)).name == podman.SOCKET.name:
         return PODMAN
-    return PODMAN if podman.PING_HEADER in docker_socket.read_ping_headers(socket) else DOCKER
+    return PODMAN if docker_socket.is_served_by_podman(socket) else DOCKER
 
 
 def name() -> str:

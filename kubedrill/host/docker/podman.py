@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 SOCKET = Path("/run/podman/podman.sock")
-# Header by which Podman's response to a ping differs from Docker's, in lower case.
-PING_HEADER = b"libpod-api-version:"
+# Header by which Podman's response to a ping differs from Docker's.
+PING_HEADER = "Libpod-Api-Version"
 # Label of a container: the HostConfig with which it was requested, as JSON.
 _HOST_CONFIG_LABEL = "kubedrill.host-config"
 _DOCKER_HUB = "docker.io/"

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import re
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
-from kubedrill.host import cache, processor
+from kubedrill.host import cache, facts, processor
 from kubedrill.host.docker import base_images, engine
 from kubedrill.images import digest, workshop
 from kubedrill.providers.docker.docker_client import Docker
@@ -159,9 +159,8 @@ def _is_built(suite: Suite, extra: Sequence[str] = ()) -> bool:
 
 def _host_release(etc: Path) -> tuple[str, str]:
     """Return this host's distribution and its codename; '' for each that is unknown."""
-    file = etc / "os-release"
-    release = _parse_os_release(file.read_text()) if file.exists() else {}
-    return release.get("ID", ""), release.get("VERSION_CODENAME", "")
+    system = facts.distribution(os_release=etc / "os-release")
+    return system.id, system.codename
 
 
 def choose_for_mmdebstrap(
@@ -439,11 +438,6 @@ def _format_mmdebstrap_command(
         suite.codename,
         str(target),
     ]
-
-
-def _parse_os_release(text: str) -> Mapping[str, str]:
-    pairs = (line.partition("=") for line in text.splitlines() if "=" in line)
-    return {name: value.strip().strip('"') for name, _, value in pairs}
 
 
 def _ubuntu_host() -> str:

@@ -290,7 +290,7 @@ class Docker(ImageCalls):
         return container
 
     def act(self, action: str, name: str, **arguments: Any) -> None:
-        """Call the SDK method `action`, such as 'start', 'stop' or 'pause', on a container."""
+        """Call the SDK method `action`, such as 'stop', on a container or a command's ID."""
         with translating_errors():
             getattr(self._api, action)(name, **arguments)
 
@@ -314,8 +314,7 @@ class Docker(ImageCalls):
             NotFound: the container is missing or not running.
         """
         with stopped_is_not_found(), translating_errors():
-            created = self._api.exec_create(name, list(argv), environment=dict(environment or {}))
-            exec_id = created["Id"]
+            exec_id = self.create_exec(name, argv, environment=dict(environment or {}))
             # Send the request directly. The SDK's exec_start loses output that arrives together
             # with the response's headers.
             url = f"{self._api.base_url}/v{self._api.api_version}/exec/{exec_id}/start"
@@ -339,17 +338,27 @@ class Docker(ImageCalls):
             The connection. None if Docker refuses.
         """
         try:
-            with translating_errors():
-                created = self._api.exec_create(
-                    name, list(argv), stdin=True, environment=dict(environment)
-                )
+            exec_id = self.create_exec(name, argv, stdin=True, environment=dict(environment))
         except KubedrillError:
             return None
-        path = f"/v{self._api.api_version}/exec/{created['Id']}/start"
-        body = json.dumps({"Detach": False, "Tty": False})
+        return self.attach_exec(exec_id)
+
+    def create_exec(self, name: str, argv: Sequence[str], **settings: Any) -> str:
+        """Register a command with the `settings` of the SDK's exec_create, and return its ID."""
+        with translating_errors():
+            return str(self._api.exec_create(name, list(argv), **settings)["Id"])
+
+    def attach_exec(self, exec_id: str, *, terminal: bool = False) -> socket.socket | None:
+        """Start a registered command, and return the connection to it; None if Docker refuses."""
+        path = f"/v{self._api.api_version}/exec/{exec_id}/start"
+        body = json.dumps({"Detach": False, "Tty": terminal})
         return docker_socket.hijack_connection(
             docker_socket.local_socket(), path, body, CALL_TIMEOUT
         )
+
+    def inspect_exec(self, exec_id: str) -> Mapping[str, Any]:
+        with translating_errors():
+            return dict(self._api.exec_inspect(exec_id))
 
     def put_archive(self, name: str, folder: str, data: bytes | Iterator[bytes]) -> None:
         """Unpack a tar in a container, running or not."""

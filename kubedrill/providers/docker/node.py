@@ -14,7 +14,7 @@ from pathlib import Path
 
 from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
-from kubedrill.host.docker import docker_socket, engine
+from kubedrill.host.docker import engine
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
 from kubedrill.providers.docker import host_bridges, refusals
 from kubedrill.providers.docker import labels as docker_labels
@@ -253,11 +253,7 @@ class DockerNode(NamedNode):
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
         return attached.run(
-            docker_socket.local_socket(),
-            self._name,
-            command,
-            self._environment(),
-            terminal=terminal,
+            self._docker, self._name, command, self._environment(), terminal=terminal
         )
 
     def _build_stopped_error(self, error: KubedrillError) -> NotFound:

@@ -47,23 +47,16 @@ class World:
     pulled: list[str] = field(default_factory=list)
     runs: list[dict[str, Any]] = field(default_factory=list)
 
-    def call(
-        self, _socket: Path, _method: str, request: str, **_: object
-    ) -> tuple[int, dict[str, Any]]:
+    def query(self, request: str, _timeout: float) -> dict[str, Any]:
         kind, _slash, name = request.removesuffix("/json")[1:].partition("/")
         if kind == "images":
-            return (
-                (200, {"Architecture": self.images[name], "Id": "sha256:1d"})
-                if name in self.images
-                else (404, {})
-            )
+            is_there = name in self.images
+            return {"Architecture": self.images[name], "Id": "sha256:1d"} if is_there else {}
         self.asked.append(name)
+        if name not in self.registry:
+            return {}
         platforms = [{"architecture": one} for one in ("amd64", "arm64")]
-        return (
-            (200, {"Descriptor": {"digest": DIGEST}, "Platforms": platforms})
-            if name in self.registry
-            else (500, {})
-        )
+        return {"Descriptor": {"digest": DIGEST}, "Platforms": platforms}
 
     def pull(self, name: str) -> None:
         if not self.registry:
@@ -95,7 +88,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     (made.etc / "os-release").write_text("ID=debian\nVERSION_CODENAME=bookworm\n")
     (made.etc / "apt/sources.list.d/debian.sources").write_text(MIRROR_LIST)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(docker_socket, "call", made.call)
+    monkeypatch.setattr(docker_socket, "query", made.query)
     monkeypatch.setattr(processor, "node_architecture", lambda: "arm64")
     monkeypatch.setattr(processor, "can_run_node_binaries", lambda: True)
     monkeypatch.setattr(

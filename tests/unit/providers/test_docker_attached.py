@@ -19,8 +19,10 @@ import pytest
 from bash_streams import frame
 
 from kubedrill.errors import KubedrillError
+from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker.commands import attached
 from kubedrill.providers.docker.commands.attached import OutputLost, Relay
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.signals
@@ -65,12 +67,14 @@ class Engine:
             head = b""
             while not head.endswith(b"\r\n\r\n"):
                 head += client.recv(1)
-            size = int(re.findall(rb"Content-Length: (\d+)", head)[0])
+            size = sum(map(int, re.findall(rb"Content-Length: (\d+)", head)))
             body = b""
             while len(body) < size:
                 body += client.recv(size - len(body))
             asked = json.loads(body or b"{}")
-            match head.split()[1].decode().split("/")[1:]:
+            match head.split()[1].decode().removeprefix("/v1.41").split("/")[1:]:
+                case ["version"]:
+                    client.sendall(b'HTTP/1.0 200 OK\r\n\r\n{"ApiVersion": "1.41"}')
                 case ["containers", "node", "exec"]:
                     self.made.append(asked)
                     if len(self.made) == 2:  # it sends a signal to the first one
@@ -91,11 +95,12 @@ class Engine:
 
 
 @pytest.fixture
-def engine(tmp_path: Path) -> Iterator[Callable[..., Engine]]:
+def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., Engine]]:
     made: list[Engine] = []
 
     def make(command: Command, status: int | None = 0) -> Engine:
         made.append(Engine(tmp_path, command, status))
+        monkeypatch.setenv("DOCKER_HOST", f"unix://{made[-1].path}")
         return made[-1]
 
     yield make
@@ -113,7 +118,8 @@ def source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def run(engine: Engine, container: str = "node") -> int:
-    return attached.run(engine.path, container, ["cat"], {"HOME": "/root"}, terminal=False)
+    assert docker_socket.local_socket() == engine.path
+    return attached.run(Docker(), container, ["cat"], {"HOME": "/root"}, terminal=False)
 
 
 def test_bytes_and_status_pass_unchanged(

@@ -1,13 +1,13 @@
 """Run a command in a container on this process's standard streams, as `docker exec` does.
 
-This module uses Docker's API, so the `docker` command need not be installed.
+The `docker` command need not be installed, and would leave the command running when it gets a
+signal. The SDK starts commands, but handles neither terminals nor input nor signals.
 """
 
 from __future__ import annotations
 
 import contextlib
 import errno
-import json
 import os
 import secrets
 import select
@@ -19,14 +19,13 @@ import time
 import tty
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from pathlib import Path
 from types import FrameType
-from typing import Any, TextIO
+from typing import TextIO
 
-from kubedrill.errors import DaemonUnavailable, KubedrillError, TimedOut
-from kubedrill.host.docker import docker_check, docker_socket, engine
+from kubedrill.errors import DaemonUnavailable, KubedrillError, NotFound, TimedOut
+from kubedrill.host.docker import engine
 from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, frames
-from kubedrill.system import connection_errors
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.shell import may_read
 from kubedrill.system.wait import until
 
@@ -35,7 +34,6 @@ _READ_SIZE = 1 << 16
 _TERMINAL = 0
 # Shells report death by a signal as this number plus the signal's number.
 _SIGNAL_STATUS_BASE = 128
-_START_TIMEOUT_SECONDS = 60.0
 # Seconds to wait for Docker to report the exit status after a command's output has ended.
 _STATUS_SECONDS = 10
 # Seconds that a command has to end after SIGTERM, or after the terminal was closed.
@@ -167,7 +165,7 @@ class Relay:
 
 
 def run(
-    docker: Path,
+    docker: Docker,
     container: str,
     argv: Sequence[str],
     environment: Mapping[str, str],
@@ -180,19 +178,33 @@ def run(
     goes away (a closed pipe or terminal), the command gets SIGHUP.
 
     Args:
-        docker: the path of Docker's socket.
         terminal: whether to give the command a pseudo-terminal.
 
     Raises:
         KubedrillError: Docker refuses, or the output cannot be written.
     """
     marker = f"{_MARKER_VARIABLE}={secrets.token_hex(8)}"
-    exec_settings = _build_exec_settings(argv, environment, marker, terminal=terminal)
-    exec_id = _create_exec(docker, container, exec_settings)
-    stream = _start_exec(docker, container, exec_id, terminal=terminal)
+    if terminal:
+        columns, lines = os.get_terminal_size(_TERMINAL)
+        argv = ["sh", "-c", _SET_SIZE_AND_RUN, "sh", str(lines), str(columns), *argv]
+    variables = [f"{key}={value}" for key, value in environment.items()]
+    exec_id = docker.create_exec(
+        container,
+        argv,
+        stdin=True,
+        tty=terminal,
+        environment=[*variables, marker],
+        detach_keys=_DETACH_KEYS,
+    )
+    stream = docker.attach_exec(exec_id, terminal=terminal)
+    if stream is None:
+        raise KubedrillError(
+            f"{engine.name()} did not start the command in {container}",
+            todo=["see: kubedrill status"],
+        )
 
-    send_signal = partial(_send_signal, docker, container, marker)
-    resize = partial(_resize_terminal, docker, exec_id) if terminal else None
+    send_signal = partial(_send_signal, container, marker)
+    resize = partial(_resize_terminal, exec_id) if terminal else None
     sinks = {
         STDOUT: _file_descriptor(sys.stdout, usual=1),
         STDERR: _file_descriptor(sys.stderr, usual=2),
@@ -217,87 +229,34 @@ def run(
     return _await_status(docker, exec_id)
 
 
-def _build_exec_settings(
-    argv: Sequence[str], environment: Mapping[str, str], marker: str, *, terminal: bool
-) -> dict[str, Any]:
-    """Return Docker's settings for a command whose environment includes `marker` (NAME=VALUE)."""
-    variables = [f"{key}={value}" for key, value in environment.items()]
-    if terminal:
-        columns, lines = os.get_terminal_size(_TERMINAL)
-        argv = ["sh", "-c", _SET_SIZE_AND_RUN, "sh", str(lines), str(columns), *argv]
-    return {
-        "Cmd": list(argv),
-        "AttachStdin": True,
-        "Tty": terminal,
-        "DetachKeys": _DETACH_KEYS,
-        "Env": [*variables, marker],
-    }
-
-
-def _start_exec(docker: Path, container: str, exec_id: str, *, terminal: bool) -> socket.socket:
-    """Start a registered command, and return the raw connection to its streams."""
-    body = json.dumps({"Detach": False, "Tty": terminal})
-    stream = docker_socket.hijack_connection(
-        docker, f"/exec/{exec_id}/start", body, _START_TIMEOUT_SECONDS
-    )
-    if stream is None:
-        raise KubedrillError(
-            f"{engine.name()} did not start the command in {container}",
-            todo=["see: kubedrill status"],
-        )
-    return stream
-
-
-def _send_signal(docker: Path, container: str, marker: str, signal_name: str) -> None:
+def _send_signal(container: str, marker: str, signal_name: str) -> None:
     """Send a signal such as 'HUP' to the container's processes whose environment has `marker`."""
+    # Each signal handler needs its own client: it may interrupt one that holds a client's locks.
+    docker = Docker()
     argv = ["sh", "-c", _SEND_SIGNAL, "sh", marker, signal_name]
-    with contextlib.suppress(KubedrillError, OSError):
-        sender_id = _create_exec(docker, container, {"Cmd": argv})
-        docker_socket.call(docker, "POST", f"/exec/{sender_id}/start", {"Detach": True})
+    with contextlib.suppress(KubedrillError):
+        docker.act("exec_start", docker.create_exec(container, argv), detach=True)
 
 
-def _resize_terminal(docker: Path, exec_id: str) -> None:
+def _resize_terminal(exec_id: str) -> None:
     """Give the command's pseudo-terminal the current size of the user's terminal."""
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(KubedrillError, OSError):
         columns, lines = os.get_terminal_size(_TERMINAL)
-        docker_socket.call(docker, "POST", f"/exec/{exec_id}/resize?h={lines}&w={columns}")
+        Docker().act("exec_resize", exec_id, height=lines, width=columns)
 
 
-def _create_exec(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
-    """Register a command with Docker without starting it, and return its ID."""
-    body = {"AttachStdout": True, "AttachStderr": True, **settings}
-    try:
-        status, response = docker_socket.call(docker, "POST", f"/containers/{container}/exec", body)
-    except OSError as error:
-        raise DaemonUnavailable(
-            f"{engine.name()} does not respond",
-            evidence=[connection_errors.describe_cause(error)],
-            todo=docker_check.suggest_how_to_start_docker(),
-        ) from error
-    if status != 201:
-        raise KubedrillError(
-            f"{engine.name()} refused the request", evidence=[str(response.get("message", status))]
-        )
-    return str(response["Id"])
-
-
-def _await_status(docker: Path, exec_id: str) -> int:
+def _await_status(docker: Docker, exec_id: str) -> int:
     """Return the exit status of a command whose output has ended."""
-
-    def inspect() -> Any:
-        _, state = docker_socket.call(docker, "GET", f"/exec/{exec_id}/json")
-        return state
-
     try:
         final_state = until(
-            inspect,
+            partial(docker.inspect_exec, exec_id),
             lambda state: (not state.get("Running"), "it is running"),
             within=_STATUS_SECONDS,
             every=0.05,
             what="the end of the command",
-            transient=(OSError,),
+            transient=(DaemonUnavailable,),
         )
-    except TimedOut:  # the command has closed its output but is still running
+    except (TimedOut, NotFound):  # it runs on without output, or its container is gone
         return KILLED
     exit_code = final_state.get("ExitCode")
     return KILLED if exit_code is None else int(exit_code)

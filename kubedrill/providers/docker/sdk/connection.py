@@ -31,9 +31,7 @@ class Connection:
     @property
     def _client(self) -> docker.DockerClient:
         if self._connected_client is None:
-            # Always give the SDK a Unix socket; for a remote daemon, `local_socket` returns a
-            # relay. The SDK itself needs an extra package for ssh:// addresses, and does not
-            # support Docker contexts.
+            # Always give the SDK a Unix socket; for a remote daemon, that of host/docker/relay.py.
             environment = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
             try:
                 client = docker.from_env(
