@@ -14,6 +14,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from bash_streams import frame
@@ -189,6 +190,22 @@ def test_a_signal_reaches_the_command_which_ends_as_it_likes(
     assert run(there) == 5
     assert there.made[1]["Cmd"][-1] == number.name.removeprefix("SIG")  # type: ignore[index]
     assert signal.getsignal(number) == before
+
+
+def test_the_last_size_of_the_terminal_arrives_last() -> None:
+    """The window changes again while a size is on its way, as when the user drags it."""
+    sizes, sent = [80, 120], []
+
+    def resize() -> None:
+        size = sizes.pop(0)
+        if sizes:
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGWINCH)
+        sent.append(size)
+
+    with attached._forwarding_signals(Mock(), Mock(), resize):
+        signal.raise_signal(signal.SIGWINCH)
+        until(lambda: len(sent), lambda count: count == 2, within=10, every=0.01, what="")
+    assert sent == [80, 120]
 
 
 class TestRelay:

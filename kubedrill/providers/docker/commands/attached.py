@@ -9,12 +9,14 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import queue
 import secrets
 import select
 import signal
 import socket
 import sys
 import termios
+import threading
 import time
 import tty
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -203,8 +205,8 @@ def run(
             todo=["see: kubedrill status"],
         )
 
-    send_signal = partial(_send_signal, container, marker)
-    resize = partial(_resize_terminal, exec_id) if terminal else None
+    send_signal = partial(_send_signal, docker, container, marker)
+    resize = partial(_resize_terminal, docker, exec_id) if terminal else None
     sinks = {
         STDOUT: _file_descriptor(sys.stdout, usual=1),
         STDERR: _file_descriptor(sys.stderr, usual=2),
@@ -229,20 +231,18 @@ def run(
     return _await_status(docker, exec_id)
 
 
-def _send_signal(container: str, marker: str, signal_name: str) -> None:
+def _send_signal(docker: Docker, container: str, marker: str, signal_name: str) -> None:
     """Send a signal such as 'HUP' to the container's processes whose environment has `marker`."""
-    # Each signal handler needs its own client: it may interrupt one that holds a client's locks.
-    docker = Docker()
     argv = ["sh", "-c", _SEND_SIGNAL, "sh", marker, signal_name]
     with contextlib.suppress(KubedrillError):
         docker.act("exec_start", docker.create_exec(container, argv), detach=True)
 
 
-def _resize_terminal(exec_id: str) -> None:
+def _resize_terminal(docker: Docker, exec_id: str) -> None:
     """Give the command's pseudo-terminal the current size of the user's terminal."""
     with contextlib.suppress(KubedrillError, OSError):
         columns, lines = os.get_terminal_size(_TERMINAL)
-        Docker().act("exec_resize", exec_id, height=lines, width=columns)
+        docker.act("exec_resize", exec_id, height=lines, width=columns)
 
 
 def _await_status(docker: Docker, exec_id: str) -> int:
@@ -296,6 +296,13 @@ def _forwarding_signals(
     A second Ctrl-C stops waiting for the command.
     """
     follows_ctrl_c = False  # whether the previous signal was SIGINT
+    # Handlers interrupt each other, so their requests would arrive in reverse order, or deadlock in
+    # the SDK. They only queue the requests for a thread, which None ends.
+    requests: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+
+    def send_requests() -> None:
+        while request := requests.get():
+            request()
 
     def forward(number: int, frame: FrameType | None) -> None:
         nonlocal follows_ctrl_c
@@ -304,7 +311,7 @@ def _forwarding_signals(
         follows_ctrl_c = number == signal.SIGINT
         if number != signal.SIGINT:
             relay.end_within(_GRACE_SECONDS)
-        send_signal(signal.Signals(number).name.removeprefix("SIG"))
+        requests.put(partial(send_signal, signal.Signals(number).name.removeprefix("SIG")))
 
     handlers: dict[int, Callable[[int, FrameType | None], None]] = {
         number: forward
@@ -312,7 +319,8 @@ def _forwarding_signals(
         if signal.getsignal(number) != signal.SIG_IGN
     }
     if resize is not None:
-        handlers[signal.SIGWINCH] = lambda *_: resize()
+        handlers[signal.SIGWINCH] = lambda *_: requests.put(resize)
+    threading.Thread(target=send_requests, daemon=True).start()
     previous_handlers = {
         number: signal.signal(number, handler) for number, handler in handlers.items()
     }
@@ -321,6 +329,7 @@ def _forwarding_signals(
     finally:
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
+        requests.put(None)
 
 
 @contextlib.contextmanager
