@@ -1,4 +1,7 @@
-"""`Kube`, a lightweight client of the Kubernetes API that sends plain HTTP requests."""
+"""`Kube`, a lightweight client of the Kubernetes API that sends plain HTTP requests.
+
+A client library would delay each command: `kubernetes` takes 260 ms to import, lightkube 150 ms.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Change the data in a YAML text while keeping its comments, quotes and indentation."""
+"""Change the data in a YAML text while keeping its comments, quotes and indentation.
+
+ruamel.yaml (0.19) does not fit: it re-indents lists, and reads `0644` and `y` unlike kubectl.
+"""
 
 from __future__ import annotations
 

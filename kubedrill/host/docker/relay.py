@@ -5,7 +5,7 @@ addresses, an ssh process forwards the socket.
 
 The Docker SDK's own transports (7.2) would cost users more. For ssh:// it needs paramiko here and
 the docker command there. Over TLS, a command's output is garbled once its input is closed, nothing
-notices a host that is switched off, and Python 3.13 refuses the CA of Docker's manual (host/tls.py).
+notices a host that is switched off, and Python 3.13 refuses the CA that Docker's manual creates.
 """
 
 from __future__ import annotations

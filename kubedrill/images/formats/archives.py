@@ -3,6 +3,10 @@
 The input may come from docker, podman, buildah, skopeo or ko. There are two formats, and some
 archives are in both. `docker save` lists its images in manifest.json. OCI lists them in index.json,
 and may have several platforms.
+
+`ctr images import` (2.1) cannot replace this: it reads no compressed archive and no directory, and
+layers can be shared only from the converted form (plain_layers.py has what that saves). Where they
+cannot, the conversion costs 0.8 s for 230 MB.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Tell whether GNU tar would unpack an image layer exactly as containerd does.
 
 Such a layer is called plain, and can be unpacked once for all nodes to share. Any other image is
-left to each node's containerd, which is slower.
+left to each node's containerd, which is slower: for an image of 380 MB, `ctr images import` takes
+5 s and 750 MB of disk on every node. With shared layers, each node after the first takes 0.5 s.
 
 tar and containerd differ in many corner cases. For example, if a layer does not list a file's
 directory, containerd copies that directory from the layers below. So the check is strict, and
