@@ -29,8 +29,8 @@ if TYPE_CHECKING:
 
 DEFAULT_SOCKET = Path("/var/run/docker.sock")
 _UNIX_SCHEME = "unix://"
-_PING_SECONDS = 5.0
-_CALL_SECONDS = 60.0
+_PING_SECONDS = 5
+_CALL_SECONDS = 60
 
 # Outcome of a ping: Docker responds, this user may not open the socket, or there is no response.
 Answer = Literal["answers", "forbidden", "silent"]
@@ -218,7 +218,7 @@ def is_served_by_podman(path: Path) -> bool:
         return False
 
 
-def query(url_path: str, timeout: float = _CALL_SECONDS) -> Mapping[str, Any]:
+def query(url_path: str, timeout: int = _CALL_SECONDS) -> Mapping[str, Any]:
     """Return the JSON response to a GET request to Docker's API; {} on any failure."""
     try:
         response = _get(local_socket(), url_path, timeout)
@@ -227,7 +227,7 @@ def query(url_path: str, timeout: float = _CALL_SECONDS) -> Mapping[str, Any]:
         return {}
 
 
-def hijack_connection(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
+def hijack_connection(path: Path, request: str, body: str, timeout: int) -> socket.socket | None:
     """Send a POST request, and return its connection as a raw, two-way stream.
 
     Docker calls this hijacking; it connects to the streams of a command in a container. `path` is
@@ -253,14 +253,14 @@ def hijack_connection(path: Path, request: str, body: str, timeout: float) -> so
     return None
 
 
-def _get(path: Path, url_path: str, timeout: float) -> BaseHTTPResponse:
+def _get(path: Path, url_path: str, timeout: int) -> BaseHTTPResponse:
     with _connect(path, timeout) as connection:
         connection.request("GET", url_path)
         return connection.getresponse()
 
 
 @contextlib.contextmanager
-def _connect(path: Path, timeout: float) -> Iterator[HTTPConnection]:
+def _connect(path: Path, timeout: int) -> Iterator[HTTPConnection]:
     """Yield the SDK's connection to a socket. Any failure of it raises an OSError.
 
     The SDK's whole client would also read the user's logins, and fail if one is malformed.
