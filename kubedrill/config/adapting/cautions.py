@@ -18,7 +18,8 @@ _SHUTDOWN_WARNING = (
 
 def add_warnings(spec: ClusterSpec) -> ClusterSpec:
     """Return the settings with any warning added to `imported.changes`, which the user sees."""
-    periods = [spec.extra_args.get("kubeletConfig", {}).get(_GRACE_PERIOD_FIELD)]
+    configured = spec.extra_args.get("kubeletConfig", {}).get(_GRACE_PERIOD_FIELD)
+    periods = [str(configured).strip("\"'")]  # a field's value is YAML, and may be in quotes
     for edits in spec.imported.edits.values():
         periods += [edit.value for edit in edits if edit.name == _GRACE_PERIOD_FIELD]
     is_too_long = any((parse_duration(period) or 0) > _LOGIND_SECONDS for period in periods)

@@ -298,10 +298,10 @@ def _forwarding_signals(
     follows_ctrl_c = False  # whether the previous signal was SIGINT
     # Handlers interrupt each other, so their requests would arrive in reverse order, or deadlock in
     # the SDK. They only queue the requests for a thread, which None ends.
-    requests: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+    pending: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
 
     def send_requests() -> None:
-        while request := requests.get():
+        while request := pending.get():
             request()
 
     def forward(number: int, frame: FrameType | None) -> None:
@@ -311,7 +311,7 @@ def _forwarding_signals(
         follows_ctrl_c = number == signal.SIGINT
         if number != signal.SIGINT:
             relay.end_within(_GRACE_SECONDS)
-        requests.put(partial(send_signal, signal.Signals(number).name.removeprefix("SIG")))
+        pending.put(partial(send_signal, signal.Signals(number).name.removeprefix("SIG")))
 
     handlers: dict[int, Callable[[int, FrameType | None], None]] = {
         number: forward
@@ -319,7 +319,7 @@ def _forwarding_signals(
         if signal.getsignal(number) != signal.SIG_IGN
     }
     if resize is not None:
-        handlers[signal.SIGWINCH] = lambda *_: requests.put(resize)
+        handlers[signal.SIGWINCH] = lambda *_: pending.put(resize)
     threading.Thread(target=send_requests, daemon=True).start()
     previous_handlers = {
         number: signal.signal(number, handler) for number, handler in handlers.items()
@@ -329,7 +329,7 @@ def _forwarding_signals(
     finally:
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
-        requests.put(None)
+        pending.put(None)
 
 
 @contextlib.contextmanager
