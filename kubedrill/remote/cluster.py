@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import MAX_NAME, ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.host import kubectl
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiForbidden, Kube
 from kubedrill.providers.base import Role, State
 from kubedrill.remote.login import Login
 from kubedrill.system import paths
@@ -98,7 +98,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
     versions = json.loads(login.kubectl("version", "--output=json").stdout)
     try:
         snapshots = Kube(login.kubeconfig, timeout=_API_SECONDS, is_shared=True).nodes()
-    except ApiUnavailable:
+    except ApiForbidden:
         snapshots = ()
     nodes = [
         ForeignNode(node.name, "control-plane" if node.control_plane else "worker", node.address)

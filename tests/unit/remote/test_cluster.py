@@ -9,7 +9,7 @@ from remote_world import KUBECONFIG, SERVER, FakeLogin
 
 from kubedrill.config.spec import valid_name
 from kubedrill.errors import KubedrillError
-from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
+from kubedrill.kube.client import ApiForbidden, ApiUnavailable, NodeSnapshot
 from kubedrill.remote import cluster
 from kubedrill.remote.login import Login
 from kubedrill.system.shell import Result
@@ -30,7 +30,7 @@ class Api:
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         if not self.allowed:
-            raise ApiUnavailable("/api/v1/nodes returned 403")
+            raise ApiForbidden("/api/v1/nodes returned 403")
         return tuple(
             NodeSnapshot(name, True, "", plane, False, (), "10.0.0.1", "v1.33.4")
             for name, plane in (("a", True), ("b", False))
@@ -56,6 +56,16 @@ def test_nodes_are_known_if_the_user_may_list_them(
             KubedrillError, match=f"{node.name} can only be reached through the API"
         ):
             node.run(["true"])
+
+
+def test_a_busy_api_is_no_cluster_without_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
+    class BusyApi(Api):
+        def nodes(self) -> tuple[NodeSnapshot, ...]:
+            raise ApiUnavailable("/api/v1/nodes returned 429")
+
+    monkeypatch.setattr(cluster, "Kube", BusyApi)
+    with pytest.raises(ApiUnavailable, match="429"):
+        cluster.attach(FakeLogin(lambda _: Result(0, VERSION, "")), "an-image")
 
 
 @pytest.mark.parametrize(
