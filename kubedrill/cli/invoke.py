@@ -19,6 +19,7 @@ from kubedrill.cli.invoke_flags import RefusedLine
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import outcomes
 from kubedrill.system import endings
+from kubedrill.system.masking.controls import for_display
 
 
 def _parse_tasks(self: Program) -> None:
@@ -26,7 +27,7 @@ def _parse_tasks(self: Program) -> None:
     try:
         _parse_and_check(self)
     except ParseError as error:
-        raise Exit(str(error), code=outcomes.EXIT_STATUS[outcomes.ERROR]) from None
+        raise Exit(for_display(str(error)), code=outcomes.EXIT_STATUS[outcomes.ERROR]) from None
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
 
@@ -137,7 +138,7 @@ def _show_requested_help(program: Program) -> None:
     if topic:
         if topic not in program.collection:
             error = habits.build_unknown_command_error(topic, list(program.collection.task_names))
-            raise Exit(str(error), code=outcomes.EXIT_STATUS[outcomes.ERROR])
+            raise Exit(for_display(str(error)), code=outcomes.EXIT_STATUS[outcomes.ERROR])
         task = program.collection[topic]
         _print(help_texts.describe_command(topic, task, task.get_arguments()))
         raise Exit

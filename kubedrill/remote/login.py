@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -17,7 +18,13 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kubedrill.config.spec import did_you_mean
-from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite, NotFound
+from kubedrill.errors import (
+    BrokenKubeconfig,
+    CommandFailed,
+    KubedrillError,
+    MissingPrerequisite,
+    NotFound,
+)
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
 from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_yaml
@@ -35,6 +42,9 @@ _NON_STRING_KEYS = (
     "extensions",
 )
 _NULL = "tag:yaml.org,2002:null"
+# kubectl obeys Retry-After, asks for gzip and lists in pages. But it gives up with this message if
+# the token of the next page has expired.
+_EXPIRED_TOKEN = "Error from server (Expired)"
 
 
 @dataclass(frozen=True)
@@ -82,7 +92,10 @@ class Login:
             raise BrokenKubeconfig(
                 f"the context '{name}' names no cluster with a server",
                 evidence=[f"kubeconfig: {_join_paths(files)}"],
-                todo=[f"see how kubectl reads it: kubectl config view --minify --context {name}"],
+                todo=[
+                    "see how kubectl reads it: "
+                    f"kubectl config view --minify --context {shlex.quote(name)}"
+                ],
             )
         # If the environment sets a proxy for this server, make it explicit in the new kubeconfig.
         proxy = proxies.find_proxy_for_url(server)
@@ -120,7 +133,7 @@ class Login:
         return KubedrillError(
             f"kubectl cannot log in to {self.context}, or does not reach it",
             evidence=evidence,
-            todo=[f"see: kubectl --context {self.context} auth whoami"],
+            todo=[f"see: kubectl --context {shlex.quote(self.context)} auth whoami"],
         )
 
     def _has_plugin(self) -> bool:
@@ -131,13 +144,22 @@ class Login:
         self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
     ) -> Result:
         """Run kubectl on this host, with the user's own kubeconfigs."""
-        return shell.run(
-            [kubectl.program(), f"--context={self.context}", *arguments],
-            env=kubectl.environment(self.files),
-            stdin=stdin,
-            check=check,
-            timeout=timeout,
-        )
+
+        def run(*further: str) -> Result:
+            return shell.run(
+                [kubectl.program(), f"--context={self.context}", *arguments, *further],
+                env=kubectl.environment(self.files),
+                stdin=stdin,
+                check=check,
+                timeout=timeout,
+            )
+
+        try:
+            return run()
+        except CommandFailed as error:
+            if "get" not in arguments or _EXPIRED_TOKEN not in error.output:
+                raise
+        return run("--chunk-size=0")
 
 
 def _collect_entries(

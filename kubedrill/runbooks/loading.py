@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
+import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -36,6 +37,7 @@ class LoadedRunbook:
         archives: pairs of a directory in the container, and a tar archive to unpack there.
         texts: further files, by their paths in the container.
         arguments: the arguments of `ansible-playbook`.
+        environment: the variables of `ansible-playbook`, each as NAME=VALUE.
         users: the accounts with which the runbook may log in to the nodes.
         made_groups: patterns for the names of the groups that `group_by` makes.
         notes: messages for the user about what was left out or replaced.
@@ -48,6 +50,7 @@ class LoadedRunbook:
     archives: Sequence[tuple[str, bytes]]
     texts: Mapping[str, str] = field(default_factory=dict)
     arguments: Sequence[str] = ()
+    environment: Sequence[str] = ansible_call.ENVIRONMENT
     users: Sequence[str] = ()
     made_groups: Sequence[str] = ()
     notes: Sequence[str] = ()
@@ -145,6 +148,7 @@ def load_playbook(
         ansible.archives,
         texts,
         arguments,
+        ansible.environment,
         users=files.list_users(runbook, also=users),
         made_groups=made_groups,
         notes=notes,
@@ -181,7 +185,8 @@ def _require_readable_hosts(
 
 def advise_on_group(group: str) -> str:
     """Return advice on how to assign nodes to an inventory group or host with `--group`."""
-    return f"add --group {group}=control-planes, =workers, =all, =none or a node, such as =worker-1"
+    name = shlex.quote(group)
+    return f"add --group {name}=control-planes, =workers, =all, =none or a node, such as =worker-1"
 
 
 def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
@@ -212,7 +217,7 @@ def _require_answers(
     for play in plays:
         if play.prompts:
             name = play.prompts[0]
-            todo = [f"give its value: --variable {name}=VALUE"]
+            todo = [f"give its value: --variable {shlex.quote(name)}=VALUE"]
             raise InvalidSpec(f'the play "{play.name}" prompts for {name}', todo=todo)
     if runbook.answer is not None:
         return

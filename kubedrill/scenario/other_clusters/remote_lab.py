@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -72,7 +73,7 @@ class RemoteLab(Lab):
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
         self._journal = SelfHealing(self._journal, self.internal.cluster_nodes)
         # Use a longer timeout than for a local cluster: the API may be far away.
-        self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10)
+        self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10, is_shared=True)
 
     def workers(self) -> list[Node]:
         """Return the workers on which faults are possible; if there are none, all."""
@@ -305,7 +306,8 @@ class RemoteCaretaker(Caretaker):
                 self.console.say(
                     f"kubedrill's objects could not be removed: {error.what}; "
                     "the next run removes them, or: "
-                    f"kubectl --context {self._foreign.login.context} delete namespace {namespace}"
+                    f"kubectl --context {shlex.quote(self._foreign.login.context)} "
+                    f"delete namespace {namespace}"
                 )
         if stuck_error:
             raise stuck_error
