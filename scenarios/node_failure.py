@@ -331,8 +331,11 @@ def _note_dead_node_port(lab: Lab) -> None:
         return
     has_recovered_before_undo = after_kill.seconds is not None
     if not has_recovered_before_undo:
-        failed = f"{after_kill.failed} of {after_kill.samples} requests"
-        lab.note(f"the dead node's node port failed until the undo ({failed} to all nodes)")
+        lab.note(
+            f"{after_kill.failed} of {after_kill.samples} requests to the node ports of all nodes "
+            "failed: the dead node's until the undo, and the others' "
+            "whenever they forwarded to its pods"
+        )
 
 
 def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:

@@ -20,7 +20,7 @@ from typing import Any, Literal
 from kubedrill.bench.figures import CpuLoad, Figure, format_percent
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import DISTURBED_SHARE
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 
 # The version of the JSON format. Version 1 timed functions without the start of their process, so
 # its values cannot be compared with the times of whole commands.
@@ -106,7 +106,7 @@ def build_unwritable_error(file: Path, why: str) -> KubedrillError:
 def load(file: Path) -> Bench:
     """Read the figures that `save` wrote."""
     try:
-        content = json.loads(file.read_text())
+        content = formats.read_json(file)
         if content["schema"] != SCHEMA:
             raise ValueError(
                 f"schema {content['schema']}, not {SCHEMA}: "
@@ -116,7 +116,7 @@ def load(file: Path) -> Bench:
         machine = dict(content["machine"])
         missing = tuple(str(line) for line in content["missing"])
         return Bench(machine, figures, missing)
-    except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
+    except (OSError, *formats.DAMAGE) as error:
         raise KubedrillError(
             f"{file} holds no figures of `kubedrill bench --json`",
             evidence=[f"{type(error).__name__}: {error}"],

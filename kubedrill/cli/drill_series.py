@@ -18,12 +18,13 @@ from kubedrill.comparison.series import RunSeries
 from kubedrill.judge import ranking
 from kubedrill.judge.ranking import Attempt
 from kubedrill.matrix import config as matrix
+from kubedrill.results import run_directories
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.pytest_plugin import DrillItem, get_request
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import dry_run, paths
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
@@ -138,7 +139,7 @@ class SeriesSummary(Summary):
 
     def _save_result(self, drill_name: str) -> None:
         if self._directory is None:
-            self._directory = paths.new_folder(runner.runs(), after=f"-{drill_name}-series")
+            self._directory = run_directories.create(runner.runs(), f"{drill_name}-series")
         page.write(drill_name, self._series, self._rank(), self._directory)
         self._reply(self._directory / page.JSON)
 

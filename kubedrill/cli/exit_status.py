@@ -41,6 +41,7 @@ def handle_errors(
         # Invoke turns off the writing of .pyc files. Restore the interpreter's setting, or each run
         # in a checkout would compile its modules again.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
+        error_status = outcomes.EXIT_STATUS[outcomes.ERROR] if gives_verdict else 1
         with endings.raising_interrupts():
             try:
                 from kubedrill.terminal.console import mask_tracebacks
@@ -49,14 +50,16 @@ def handle_errors(
                 with live_line.enabled():
                     status = body(*args, **kwargs)
             except KeyboardInterrupt:
-                sys.exit(endings.status())
+                status = endings.status()
             except Exception as error:
                 if not _print_known_error(error):
                     if not gives_verdict:
                         raise
                     sys.excepthook(type(error), error, error.__traceback__)
-                status = outcomes.EXIT_STATUS[outcomes.ERROR] if gives_verdict else 1
-        if gives_verdict and endings.has_signal():
+                status = error_status
+        if endings.status() == endings.NO_ROOM_STATUS:
+            status = error_status
+        elif gives_verdict and endings.has_signal():
             status = endings.status()
         if status:
             sys.exit(status)
@@ -71,7 +74,7 @@ def _print_known_error(error: Exception) -> bool:
     from kubedrill.terminal.console import fail
 
     known = error if isinstance(error, KubedrillError) else None
-    if isinstance(error, OSError | RuntimeError):
+    if isinstance(error, OSError | RuntimeError | MemoryError):
         known = explain_error(error)
     if known:
         fail(known)

@@ -5,7 +5,6 @@ This module is separate from faults/undo/journal.py, because that module is slow
 
 from __future__ import annotations
 
-import json
 import shutil
 import time
 from collections.abc import Callable
@@ -14,7 +13,7 @@ from pathlib import Path
 
 from kubedrill.config.spec import valid_name
 from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
-from kubedrill.system import dry_run, paths
+from kubedrill.system import dry_run, formats, paths
 from kubedrill.system.locks import Owner
 from kubedrill.terminal.hints import name_flag
 from kubedrill.terminal.terminal_text import printable
@@ -84,7 +83,7 @@ def find_leftover_faults(cluster: str) -> tuple[LeftFault, ...]:
     faults = []
     for path in list_entry_files(journal_folder(cluster)):
         try:
-            entry = json.loads(path.read_text())
+            entry = formats.read_json(path)
             fault = str(entry["fault"])
             process = entry["owner"]
             owner = Owner(int(process["pid"]), int(process["started"]), str(process["boot"]))
@@ -92,7 +91,7 @@ def find_leftover_faults(cluster: str) -> tuple[LeftFault, ...]:
                 faults.append(LeftFault(path.stem, printable(fault)))
         except FileNotFoundError:
             continue  # its owner has just undone the fault
-        except (OSError, ValueError, LookupError, TypeError):
+        except (OSError, *formats.DAMAGE):
             faults.append(LeftFault(path.stem, UNREADABLE))
     return () if has_lab(cluster) else tuple(faults)
 

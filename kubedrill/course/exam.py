@@ -222,7 +222,7 @@ def load_open_exam(cluster: str) -> Exam | None:
     file = practice.locate_exam_file(cluster)
     if progress is None or progress.lab != OPEN_LAB_NAME or not file.exists():
         return None
-    exam = Exam(**_migrate(practice.read_state(file)))
+    exam = practice.read_state(file, Exam, _migrate)
     if progress.is_clock_running:
         return exam
     is_between_tasks = exam.has_grades and not exam.has_ended

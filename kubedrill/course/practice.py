@@ -5,11 +5,14 @@ from __future__ import annotations
 import contextlib
 import json
 import secrets
+import shlex
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
+
+from pydantic import FiniteFloat, TypeAdapter
 
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
@@ -40,6 +43,7 @@ from kubedrill.system import formats, parallel, paths
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console, Reporter
 
+_State = TypeVar("_State")
 # Seconds within which a lab's fault must make one of its checks fail.
 _SYMPTOM_TIMEOUT = 60.0
 # Seconds within which a healthy cluster assigns a new pod to a kubelet.
@@ -129,14 +133,25 @@ class LabProgress:
 def load_progress(cluster: str) -> LabProgress | None:
     """Return the progress in the lab that is open in a cluster; None if no lab is open."""
     file = fault_journals.lab_file(cluster)
-    return LabProgress(**read_state(file)) if file.exists() else None
+    return read_state(file, LabProgress) if file.exists() else None
 
 
-def read_state(file: Path) -> dict[str, Any]:
+def read_state(
+    file: Path, kind: type[_State], migrate: Callable[[dict[str, Any]], object] = dict
+) -> _State:
     """Return the content of one of the course's files."""
-    content: dict[str, Any] = json.loads(file.read_text())
-    formats.pop_number(content, str(file))
-    return content
+    try:
+        content = formats.read_json(file)
+        formats.pop_number(content, str(file))
+        return TypeAdapter(kind).validate_python(migrate(content))
+    except formats.NewerFormat:
+        raise
+    except (*formats.DAMAGE, StopIteration) as error:
+        raise KubedrillError(
+            f"your progress in the course cannot be read: {file}",
+            evidence=str(error).splitlines()[:3],
+            todo=[f"set it aside: {shlex.join(['mv', str(file), f'{file}.broken'])}"],
+        ) from error
 
 
 def save_progress(cluster: str, progress: LabProgress) -> None:
@@ -523,7 +538,7 @@ def close(cluster: str) -> None:
 def load_best_times() -> Mapping[str, float]:
     """Return the labs that this user has solved, each with the seconds of the fastest repair."""
     file = _solved_labs_file()
-    return read_state(file) if file.exists() else {}
+    return read_state(file, dict[str, FiniteFloat]) if file.exists() else {}
 
 
 def record_solved(progress: LabProgress) -> None:

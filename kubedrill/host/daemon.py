@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from kubedrill.errors import DaemonUnavailable, TimedOut
+from kubedrill.system import formats
 from kubedrill.system.wait import Clock, until
 
 
@@ -37,7 +38,7 @@ def wait_for(
     def build_error(headline: str) -> DaemonUnavailable:
         if log is None:
             return DaemonUnavailable(headline, todo=[f"see: journalctl -u {unit}"])
-        last_lines = log.read_text(errors="replace").splitlines()[-15:] if log.exists() else []
+        last_lines = formats.read_last_lines(log, 15) if log.exists() else []
         return DaemonUnavailable(headline, evidence=last_lines, todo=[f"see the whole log: {log}"])
 
     def poll() -> bool:

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host.docker.capabilities import process_name
-from kubedrill.system import python, shell
+from kubedrill.system import paths, python, shell
 
 PROC = Path("/proc")
 MIB = 2**20
@@ -217,8 +217,7 @@ def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
         f"fs.inotify.max_user_watches = {wanted.watches}\n"
     )
     target = file or _SYSCTL_FILE
-    target.parent.mkdir(exist_ok=True)
-    target.write_text(lines)
+    paths.write_atomically(target.resolve(), lines)
 
 
 def architecture(machine: str = "") -> str:

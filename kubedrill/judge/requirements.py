@@ -252,6 +252,7 @@ def linearizable(judged: Judgement, restored: Restored | None = None) -> Require
         ok=judged.result == "linearizable" and judged.reads > 0 and judged.writes > 0,
         rule=_make_rule("linearizable", restored),
         proven=judged.result == "not linearizable",
+        found={"operations": judged.reads + judged.writes},
     )
     return mark_undecided(requirement, "") if judged.result == "unknown" else requirement
 

@@ -10,6 +10,7 @@ are never sent later in a burst.
 from __future__ import annotations
 
 import concurrent.futures  # noqa: TID251
+import contextlib
 import math
 import threading
 import time
@@ -179,7 +180,8 @@ class Sampler:
         probe_cpu_seconds = self.probe.own_cpu()
         self.probe.close()
         if self._output_file is not None and not self._thread.is_alive():
-            with self._output_file:
+            # Closing repeats a write that has failed, which is recorded.
+            with contextlib.suppress(OSError), self._output_file:
                 self._write_new_samples()
         with self._lock:
             return Recording(
@@ -251,8 +253,11 @@ class Sampler:
         if self._output_file is None:
             return
         new_samples = self.samples()[self._written_count :]
-        self._output_file.write("".join(sample.to_line() for sample in new_samples))
-        self._output_file.flush()
+        try:
+            self._output_file.write("".join(sample.to_line() for sample in new_samples))
+            self._output_file.flush()
+        except OSError as error:  # a full disk must not keep the drill from undoing its faults
+            self._record_error(f"cannot write {self._file}: {error.strerror}")
         self._written_count += len(new_samples)
 
 

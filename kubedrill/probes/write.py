@@ -33,6 +33,7 @@ from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered
 from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, RUN_LABEL
 from kubedrill.probes.operations import Content, Operations, parse_content
 from kubedrill.results.run import Outcome, ProbeInfo, Sample
+from kubedrill.system import formats, paths
 
 # A write gives up after this many conflicts in a row, which mean that another client is writing.
 _TRIES = 3
@@ -343,9 +344,9 @@ def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
 
 def save_found(found: Mapping[str, Sequence[int]], file: Path) -> None:
     """Save the result of `read_back`, so that the run can be judged again."""
-    file.write_text(json.dumps(found) + "\n")
+    paths.write_atomically(file, json.dumps(found) + "\n")
 
 
 def load_found(file: Path) -> dict[str, tuple[int, ...]]:
     """Return what `save_found` saved."""
-    return {name: tuple(numbers) for name, numbers in json.loads(file.read_text()).items()}
+    return {name: tuple(numbers) for name, numbers in formats.read_json(file).items()}

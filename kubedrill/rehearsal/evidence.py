@@ -23,7 +23,7 @@ from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.results import old_rehearsals, run_files
 from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
-from kubedrill.system import formats
+from kubedrill.system import formats, paths
 
 FILE = "rehearsal.json"
 # A time span: its start and its end.
@@ -456,15 +456,19 @@ class Evidence:
 
 def save(evidence: Evidence, directory: Path) -> None:
     """Write evidence into the directory of its run."""
-    run_files.write_json(directory / FILE, json.dumps(asdict(evidence)))
+    paths.write_atomically(directory / FILE, render(evidence))
+
+
+def render(evidence: Evidence) -> str:
+    return run_files.mask_json(json.dumps(asdict(evidence)))
 
 
 def load(directory: Path) -> Evidence:
     """Return the evidence of a run."""
-    content = json.loads((directory / FILE).read_text())
+    content = formats.read_json(directory / FILE)
     try:
         formats.pop_number(content, FILE)
         old_rehearsals.upgrade_evidence(content)
-    except (KeyError, TypeError, AttributeError) as error:
+    except (LookupError, TypeError, AttributeError) as error:
         raise ValueError(f"{FILE} lacks a part") from error
     return TypeAdapter(Evidence).validate_python(content)

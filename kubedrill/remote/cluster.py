@@ -16,7 +16,7 @@ from kubedrill.host import kubectl
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import Role, State
 from kubedrill.remote.login import Login
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 
 # Seconds that a foreign API may take to respond.
 _API_SECONDS = 10
@@ -147,7 +147,7 @@ def recall(name: str) -> tuple[Login, str, str] | None:
     if not file.exists():
         return None
     try:
-        entry = json.loads(file.read_text())
+        entry = formats.read_json(file)
         context = entry["context"]
         kubeconfigs = entry["files"]
         image = entry["image"]

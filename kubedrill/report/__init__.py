@@ -19,6 +19,7 @@ from kubedrill.report.page import render
 from kubedrill.report.publish import share
 from kubedrill.report.summary import stored
 from kubedrill.results.run import Run, Sample
+from kubedrill.system import paths
 from kubedrill.system.masking.masks import SECRETS
 
 __all__ = ["index", "render", "share", "write"]
@@ -31,11 +32,10 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
         samples: the samples by probe. A probe may be missing.
         folder: the run's own directory; created if it is missing.
     """
-    folder.mkdir(parents=True, exist_ok=True)
     run, samples, context = SECRETS.in_data((run, samples, stored.read(run, folder)))
-    (folder / "junit.xml").write_bytes(junit.xml(run))
-    page = folder / "index.html"
-    # Write bytes, with lone surrogates replaced: a broken character in a pod's message must not
-    # prevent the report.
-    page.write_bytes(render(run, samples, context).encode("utf-8", "replace"))
-    return page
+    contents: dict[str, str | bytes] = {
+        "index.html": render(run, samples, context),
+        "junit.xml": junit.xml(run),
+    }
+    paths.write_directory(folder, contents)
+    return folder / "index.html"

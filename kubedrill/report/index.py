@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import json
 import os
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import quote
 
+from pydantic import TypeAdapter
+
+import kubedrill
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.report import combinations, formatting
 from kubedrill.report.page import write_static
 from kubedrill.results import run as runs
-from kubedrill.results import run_files
+from kubedrill.results import run_directories, run_files
+from kubedrill.system import formats, paths
+
+_CACHE_FILE = ".index-entries"
 
 
 @dataclass(frozen=True)
@@ -25,7 +32,6 @@ class IndexEntry:
         folder: relative to the index.
         link: to the run's page; if there is none, to its report.json.
         problem: why the report cannot be read; '' if it can.
-        report_file: the run's report.json, if it can be read. `figure` is read from it.
     """
 
     when: datetime
@@ -39,7 +45,6 @@ class IndexEntry:
     started: str = ""
     duration: str = ""
     kubernetes: str = ""
-    report_file: Path | None = field(default=None, kw_only=True, compare=False, repr=False)
 
 
 def index(folder: Path) -> Path:
@@ -54,7 +59,7 @@ def index(folder: Path) -> Path:
             todo=["write an index of all runs: kubedrill report --list"],
         )
     folder.mkdir(parents=True, exist_ok=True)
-    entries = [entry(file, folder) for file in folder.rglob("report.json")]
+    entries = _list_entries(folder)
     # Sort the newest first, and runs with the same time by directory.
     entries.sort(key=lambda item: item.folder)
     entries.sort(key=lambda item: item.when, reverse=True)
@@ -67,6 +72,29 @@ def index(folder: Path) -> Path:
     )
 
 
+def _list_entries(folder: Path) -> list[IndexEntry]:
+    """Return the entry of each run. Only the reports that the last index did not have are read."""
+    adapter = TypeAdapter(dict[str, IndexEntry])
+    try:
+        known = adapter.validate_python(formats.read_json(folder / _CACHE_FILE))
+    except (OSError, ValueError):
+        known = {}
+    entries = {}
+    for directory, names in run_directories.walk(folder):
+        if run_files.FILE not in names:
+            continue
+        file = directory / run_files.FILE
+        status = file.lstat()
+        # The key has all that an entry depends on, so no entry can be stale.
+        facts = (status.st_ino, status.st_ctime_ns, status.st_size, "index.html" in names)
+        key = f"{kubedrill.__version__} {str(directory).removeprefix(str(folder))} {facts}"
+        entries[key] = known.get(key) or entry(file, folder)
+    if entries != known:
+        content = {key: vars(item) for key, item in entries.items()}
+        paths.write_atomically(folder / _CACHE_FILE, json.dumps(content, default=str))
+    return list(entries.values())
+
+
 def entry(file: Path, folder: Path) -> IndexEntry:
     """Return the entry of a report.json. If the report is broken, the entry names the problem."""
     run_directory = file.parent.relative_to(folder).as_posix()
@@ -74,14 +102,14 @@ def entry(file: Path, folder: Path) -> IndexEntry:
     target = page if page.exists() else file
     link = quote(Path(os.path.relpath(target, folder)).as_posix())
     try:
-        return _describe_run(run_files.load(file.parent), run_directory, link, file)
-    except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
+        return _describe_run(run_files.load(file.parent), run_directory, link)
+    except (OSError, *formats.DAMAGE) as error:
         written_at = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
         problem = f"{type(error).__name__}: {formatting.shortened(str(error), 200)}"
         return IndexEntry(written_at, run_directory, link, problem)
 
 
-def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> IndexEntry:
+def _describe_run(run: runs.Run, run_directory: str, link: str) -> IndexEntry:
     if run.verdict not in formatting.VERDICTS:
         raise ValueError(f"unknown verdict {run.verdict!r}")
     reason_lines = [sentences.describe_verdict(run), *sentences.list_details(run)]
@@ -96,5 +124,4 @@ def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> I
         started=formatting.calendar(run.started),
         duration=formatting.seconds(run.duration),
         kubernetes=run.kubernetes,
-        report_file=file,
     )

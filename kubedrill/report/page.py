@@ -30,6 +30,7 @@ from kubedrill.report.timeline import (
 )
 from kubedrill.results import probe_names
 from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step, name_phase
+from kubedrill.system import paths
 from kubedrill.system.masking.masks import SECRETS
 
 if TYPE_CHECKING:
@@ -99,7 +100,7 @@ def render(
 
 def write_static(name: str, file: Path, **values: object) -> Path:
     """Write a page without scripts to `file`, from the template `name`, and return the path."""
-    file.write_bytes(render_static(name, **values).encode("utf-8", "replace"))
+    paths.write_atomically(file, render_static(name, **values))
     return file
 
 

@@ -33,7 +33,7 @@ def share(runs: Path) -> int:
     Returns:
         The number of pages that were changed.
     """
-    (runs / LIBRARY).write_text(library(), encoding="utf-8")
+    paths.write_atomically(runs / LIBRARY, library())
     return sum(_share_page(page, runs) for page in sorted(runs.rglob("*.html")))
 
 
@@ -50,12 +50,12 @@ def copy_run(source: Path, target: Path, root: Path, *, publishes_all: bool = Fa
         publishes_all: also copy logs and commands, and keep production's host names.
     """
     if publishes_all:
-        shutil.copytree(source, target, dirs_exist_ok=True)
+        shutil.copytree(source, target, dirs_exist_ok=True, copy_function=paths.copy_atomically)
     else:
         _copy_public_files(source, target)
     page = target / "index.html"
     _share_page(page, root)
-    page.write_bytes(drop_link_to_previous(page.read_bytes()))
+    paths.write_atomically(page, drop_link_to_previous(page.read_bytes()))
 
 
 def drop_link_to_previous(page: bytes) -> bytes:
@@ -66,8 +66,12 @@ def drop_link_to_previous(page: bytes) -> bytes:
 def _copy_public_files(source: Path, target: Path) -> None:
     for pattern in _PUBLIC_JSON_PATTERNS:
         for file in source.glob(pattern):
-            document = HOSTS.in_json(file.read_text(encoding="utf-8"))
-            paths.write_atomically(target / file.relative_to(source), document.encode())
+            with (
+                paths.replacing(target / file.relative_to(source)) as unfinished,
+                file.open(encoding="utf-8") as lines,
+                unfinished.open("w", encoding="utf-8") as sink,
+            ):
+                sink.writelines(map(HOSTS.in_json, lines))
     page = (source / "index.html").read_bytes()
     junit_file = (source / "junit.xml").read_bytes()
     if HOSTS.values:
@@ -87,10 +91,10 @@ def _copy_public_files(source: Path, target: Path) -> None:
 def _share_page(page: Path, root: Path) -> bool:
     """Let a page use the script in `root`, and return whether the page was changed."""
     inline_script = f"<script>{library()}</script>"
-    content = page.read_text(encoding="utf-8")
+    content = page.read_text(encoding="utf-8", errors="replace")
     if inline_script not in content:
         return False
     path_to_root = "../" * len(page.parent.relative_to(root).parts)
     content = content.replace(inline_script, f'<script src="{path_to_root}{LIBRARY}"></script>', 1)
-    page.write_text(content.replace("script-src ", "script-src 'self' ", 1), encoding="utf-8")
+    paths.write_atomically(page, content.replace("script-src ", "script-src 'self' ", 1))
     return True

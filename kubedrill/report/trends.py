@@ -79,7 +79,6 @@ class ChartGroup:
 def write(records: Sequence[Record], file: Path) -> list[Change]:
     """Write the page, and return the changes that it names."""
     changes = noise.changes(records)
-    file.parent.mkdir(parents=True, exist_ok=True)
     write_static(
         "trends.html",
         file,

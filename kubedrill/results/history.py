@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import math
 import re
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
@@ -20,10 +21,11 @@ from pydantic import AwareDatetime, Field, TypeAdapter
 
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.results import old_history
 from kubedrill.results.run import ProbeFigures, Run, Step, find_longest_window
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 from kubedrill.system.masking.masks import HOSTS, SECRETS
 
 SCHEMA = 1
@@ -155,10 +157,11 @@ def qualify_entry(entry: str, project: str) -> str:
 
 def add_missing_lines(lines: Iterable[str]) -> None:
     """Append those lines that the history does not have yet."""
-    known = set(read_lines())
-    for line in lines:
-        if line not in known:
-            _append_line(line, file())
+    missing = dict.fromkeys(lines)
+    for line in read_lines():
+        missing.pop(line, None)
+    for line in missing:
+        _append_line(line, file())
 
 
 def _append_line(line: str, target: Path) -> None:
@@ -181,12 +184,16 @@ def read(source: Path | None = None) -> tuple[Record, ...]:
 
 def parse_history(source: Path | None = None) -> ParsedHistory:
     """Return all records, and the number of lines that are no records."""
-    lines = read_lines(source)
-    parsed = {line: parse_run(line) for line in lines}
-    records = [record for record in parsed.values() if record]
-    records.sort(key=lambda record: record.at)
-    invalid_lines = [line for line in lines if not parsed[line] and not _parse_cell(line)]
-    return ParsedHistory(_adopt_runs(records), len(invalid_lines))
+    records_by_line = {}
+    invalid_count = 0
+    for line in read_lines(source):
+        record = parse_run(line)
+        if record:
+            records_by_line[line] = record
+        elif not _parse_cell(line):
+            invalid_count += 1
+    records = sorted(records_by_line.values(), key=lambda record: record.at)
+    return ParsedHistory(_adopt_runs(records), invalid_count)
 
 
 def _adopt_runs(records: Sequence[Record]) -> tuple[Record, ...]:
@@ -203,11 +210,18 @@ def _adopt_runs(records: Sequence[Record]) -> tuple[Record, ...]:
     return tuple(adopted)
 
 
-def read_lines(source: Path | None = None) -> list[str]:
+def read_lines(source: Path | None = None) -> Iterator[str]:
     source = source or file()
     if not source.exists():
-        return []
-    return [line for line in source.read_text(errors="replace").splitlines() if line.strip()]
+        return
+    try:
+        # All records are kept in memory, as those of a document are.
+        yield from filter(str.strip, formats.read_lines(source, formats.MAX_DOCUMENT_BYTES))
+    except ValueError as error:
+        move = shlex.join(["mv", str(source), f"{source}.broken"])
+        raise KubedrillError(
+            "the history cannot be read", evidence=[str(error)], todo=[f"start a new file: {move}"]
+        ) from error
 
 
 def read_cells() -> list[CellRecord]:
@@ -221,28 +235,30 @@ def _build_adapter(kind: type) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
 
 
+@cache
 def _parse_cell(line: str) -> CellRecord | None:
     try:
-        content = json.loads(line)
+        content = formats.parse_json(line)
         record: CellRecord = _build_adapter(CellRecord).validate_python(content)
     except ValueError:
         return None
     return record if content.get("schema") == SCHEMA else None
 
 
+@cache  # a night reads the history after each drill
 def parse_run(line: str) -> Record | None:
     """Return the record of a line; None if the line is no record.
 
     Fields that a later version may add are ignored.
     """
     try:
-        content = json.loads(line)
+        content = formats.parse_json(line)
         old_history.migrate(content)
         record: Record = _build_adapter(Record).validate_python(content)
         # A time without an equivalent in UTC, such as late in the year 9999, cannot be drawn.
         moment = datetime.fromisoformat(record.at)
         moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)
-    except (ValueError, OverflowError, AttributeError, KeyError):
+    except formats.DAMAGE:
         return None
     return record if content.get("schema") == SCHEMA else None
 

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from kubedrill.results.run import Outcome, Restored
+from kubedrill.system import formats, paths
 
 FILE = "operations.jsonl"
 # The value of a missing object.
@@ -182,10 +183,10 @@ def _quote_value(state: str) -> str:
 def save(operations: Iterable[Operation], folder: Path) -> None:
     """Write operations to a run's directory, so that the run can be judged again."""
     lines = [json.dumps(asdict(operation)) + "\n" for operation in operations]
-    (folder / FILE).write_text("".join(lines))
+    paths.write_atomically(folder / FILE, "".join(lines))
 
 
 def load(folder: Path) -> tuple[Operation, ...]:
-    """Return the operations that `save` wrote, or raise OSError, ValueError or TypeError."""
-    lines = (folder / FILE).read_text().splitlines()
-    return tuple(Operation(**json.loads(line)) for line in lines)
+    """Return the operations that `save` wrote, or raise OSError or ValueError."""
+    operations = formats.read_records(folder / FILE, lambda data: Operation(**data), "operation")
+    return tuple(operations)

@@ -16,6 +16,7 @@ from typing import NamedTuple, cast
 
 from kubedrill.results.run import ProbeInfo, Step
 from kubedrill.results.run_files import from_json, write_json
+from kubedrill.system import formats
 from kubedrill.system.locks import Owner
 
 FILE = "live.json"
@@ -99,7 +100,7 @@ def read(folder: Path) -> Live | None:
     None if the drill has ended, or if another version wrote the file.
     """
     try:
-        content = json.loads((folder / FILE).read_text())
+        content = formats.read_json(folder / FILE)
         return cast("Live", from_json(Live, content))
-    except (OSError, ValueError, TypeError, KeyError):
+    except (OSError, *formats.DAMAGE):
         return None

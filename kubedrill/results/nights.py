@@ -16,6 +16,7 @@ from pydantic import AwareDatetime, Field, TypeAdapter
 
 from kubedrill.results import outcomes, run_files
 from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.system import formats
 
 SCHEMA = 1
 # The names in a night's directory: PARTS/NAME/RECORD and PARTS/NAME/HISTORY.
@@ -177,7 +178,7 @@ class _OtherSchema(Exception):
 
 
 def _load_part(file: Path) -> NightPart:
-    content = json.loads(file.read_bytes())
+    content = formats.read_json(file)
     if isinstance(content, dict) and content.get("schema") != SCHEMA:
         raise _OtherSchema
     return TypeAdapter(NightPart).validate_python(content)

@@ -77,8 +77,12 @@ def save(history: ClusterHistory, directory: Path) -> None:
 
 
 def load(directory: Path) -> ClusterHistory:
-    """Return the history of a run. It is empty if the run has none."""
+    """Return the history of a run. It is empty if the run has none, or a damaged one."""
     try:
-        return TypeAdapter(ClusterHistory).validate_json((directory / FILE).read_bytes())
+        return load_strictly(directory)
     except (OSError, ValueError):
         return ClusterHistory()
+
+
+def load_strictly(directory: Path) -> ClusterHistory:
+    return run_files.read_optional(ClusterHistory, directory / FILE) or ClusterHistory()

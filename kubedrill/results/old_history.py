@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from typing import Any
 
 # A word stands between spaces, unlike a part of a name such as shop/answers.
@@ -25,6 +26,7 @@ def migrate(line: dict[str, Any]) -> None:
         line["figures"] = {_rename(name): value for name, value in line["figures"].items()}
 
 
+@cache  # the same few names are in every line
 def _rename(figure: str) -> str:
     for old, new in _NEW_WORDS:
         figure = re.sub(old, new, figure)

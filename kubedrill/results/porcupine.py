@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -13,7 +14,7 @@ from kubedrill.images.saved import loaded
 from kubedrill.results import linearizability
 from kubedrill.results.linearizability import Judgement, Operation
 from kubedrill.results.run import Restored
-from kubedrill.system import shell
+from kubedrill.system import paths, shell
 
 COMPONENT = "porcupine"
 PROGRAM = "linearizable"
@@ -52,17 +53,23 @@ def check(
     """
     all_operations = linearizability.add_restores(operations, restored)
     history = linearizability.build_checker_input(all_operations, timeout)
-    (folder / PICTURE).unlink(missing_ok=True)
     builds = (build for build in loaded.list_builds() if COMPONENT in build.description.programs)
     loaded_build = next(builds, None)
-    # A host with another OS or processor than the nodes cannot run the loaded binary directly.
-    if loaded_build and not processor.can_run_node_binaries():
-        program = loaded_build.directory / COMPONENT / PROGRAM
-        result = _run_in_container(loaded_build.built().node_image, program, history, folder)
-    else:
-        program = ensure(say)
-        command = [str(program), "-picture", str(folder / PICTURE)]
-        result = shell.run(command, stdin=history, check=False, timeout=2 * timeout + 30)
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+        picture = Path(directory, PICTURE)
+        # A host with another OS or processor than the nodes cannot run the loaded binary directly.
+        if loaded_build and not processor.can_run_node_binaries():
+            program = loaded_build.directory / COMPONENT / PROGRAM
+            image = loaded_build.built().node_image
+            result = _run_in_container(image, program, history, picture.parent)
+        else:
+            program = ensure(say)
+            command = [str(program), "-picture", str(picture)]
+            result = shell.run(command, stdin=history, check=False, timeout=2 * timeout + 30)
+        if picture.exists():
+            paths.copy_atomically(picture, folder / PICTURE)
+        elif result.status == 0:
+            (folder / PICTURE).unlink(missing_ok=True)
     if result.status != 0:
         raise KubedrillError(
             "the linearizability checker could not read the history",

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+import math
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, is_dataclass, replace
 from functools import cache
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, get_args, get_origin, get_type_hints
+from typing import Any, TypeVar, get_args, get_origin, get_type_hints
+
+from pydantic import TypeAdapter, ValidationError
 
 from kubedrill.config.parts import from_plain
 from kubedrill.results import old_reports
-from kubedrill.results.run import Run, Sample
+from kubedrill.results.run import Outcome, Run, Sample
 from kubedrill.system import formats, paths
 from kubedrill.system.masking.masks import SECRETS
 
@@ -20,6 +23,9 @@ from kubedrill.system.masking.masks import SECRETS
 # format tells kubedrill what to migrate.
 SCHEMA = 1
 FILE = "report.json"
+
+_Content = TypeVar("_Content")
+_OUTCOMES = get_args(Outcome)
 
 # The keys of report.json in their order, each with its attribute of a `Run`.
 _ATTRIBUTES = {
@@ -119,6 +125,12 @@ _REQUIRED_TYPES: Mapping[str, type | tuple[type, ...]] = {
 
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a directory, and return that file's path."""
+    paths.write_atomically(folder / FILE, render(run))
+    return folder / FILE
+
+
+def render(run: Run) -> str:
+    """Return the text of report.json."""
     content: dict[str, object] = {"schema": SCHEMA, formats.KEY: old_reports.FORMAT}
     for key, attribute in _ATTRIBUTES.items():
         value = attrgetter(attribute)(run)
@@ -126,14 +138,26 @@ def save(run: Run, folder: Path) -> Path:
             content[key] = value
     if not run.notes:
         content["bare_reason"] = ""  # it would repeat `reason`
-    file = folder / FILE
-    write_json(file, json.dumps(content, indent=1, default=asdict))
-    return file
+    return mask_json(json.dumps(content, indent=1, default=asdict))
+
+
+def mask_json(document: str) -> str:
+    """Return the text of a JSON file of a run or a night, without secrets."""
+    return f"{SECRETS.in_json(document)}\n"
 
 
 def write_json(file: Path, document: str) -> None:
-    """Write a JSON file of a run or a night, without secrets."""
-    paths.write_atomically(file, f"{SECRETS.in_json(document)}\n".encode())
+    paths.write_atomically(file, mask_json(document))
+
+
+def read_optional(kind: type[_Content], file: Path) -> _Content | None:
+    """Return the content of a file that not every run has. Raise ValueError if it is damaged."""
+    try:
+        return TypeAdapter(kind).validate_python(formats.read_json(file))
+    except FileNotFoundError:
+        return None
+    except ValidationError as error:
+        raise ValueError(f"{file} is damaged: {error.errors()[0]['msg']}") from error
 
 
 def load(folder: Path) -> Run:
@@ -143,9 +167,8 @@ def load(folder: Path) -> Run:
         OSError: the file cannot be read.
         ValueError: the file is no report, or a newer kubedrill wrote it.
     """
-    text = (folder / FILE).read_text()
+    content = formats.read_json(folder / FILE)
     try:
-        content = json.loads(text)
         if not isinstance(content, dict):
             raise TypeError("it is no JSON object")
         old_reports.migrate(content)
@@ -153,7 +176,7 @@ def load(folder: Path) -> Run:
             raise ValueError(f"{folder}: {FILE} is not of schema {SCHEMA}")
         _check_types(content)
         return _build_run(content)
-    except (AttributeError, LookupError, RecursionError, TypeError) as error:
+    except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
         raise ValueError(f"{folder}: {FILE} is no report of a run: {error}") from error
 
 
@@ -187,27 +210,29 @@ def from_json(kind: Any, value: Any) -> Any:
 
     No value is checked, since a user's drill may have stored any.
     """
+    return _build_converter(kind)(value)
+
+
+@cache
+def _build_converter(kind: Any) -> Callable[[Any], Any]:
+    """Inspect a type only once: that takes several times as long as converting a value."""
     if isinstance(kind, type) and is_dataclass(kind):
-        field_types = _get_field_types(kind)
-        fields = {name: from_json(field_types.get(name), value[name]) for name in value}
-        return kind(**fields)
+        fields = {name: _build_converter(hint) for name, hint in get_type_hints(kind).items()}
+        return lambda value: kind(**{name: fields[name](value[name]) for name in value})
     if get_origin(kind) is tuple:
-        item_type = get_args(kind)[0]
-        return tuple(from_json(item_type, item) for item in value)
+        convert_item = _build_converter(get_args(kind)[0])
+        return lambda value: tuple(map(convert_item, value))
     if get_origin(kind) is Mapping:
-        _key_type, item_type = get_args(kind)
-        return {key: from_json(item_type, value[key]) for key in value}
-    return value
-
-
-_get_field_types = cache(get_type_hints)
+        convert_item = _build_converter(get_args(kind)[1])
+        return lambda value: {key: convert_item(value[key]) for key in value}
+    return lambda value: value
 
 
 def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
     """Write a probe's samples to samples/PROBE.jsonl, one a line, and return that file's path."""
     file = samples_file(folder, probe)
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text("".join(sample.to_line() for sample in samples))
+    with paths.replacing(file) as unfinished, unfinished.open("w") as sink:
+        sink.writelines(sample.to_line() for sample in samples)
     return file
 
 
@@ -216,18 +241,23 @@ def samples_file(folder: Path, probe: str) -> Path:
     return folder / "samples" / f"{probe}.jsonl"
 
 
-def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
-    """Return the samples that `write_samples` wrote, up to the first line that was cut off.
+def read_samples(folder: Path, probe: str, at_least: int = 0) -> tuple[Sample, ...]:
+    """Return the samples that `write_samples` wrote.
 
     Raises:
-        ValueError: a line is JSON, but no sample.
+        ValueError: a line is no sample, or there are fewer than `at_least`.
     """
-    samples = []
-    for line in samples_file(folder, probe).read_text().splitlines():
-        try:
-            samples.append(Sample(**json.loads(line)))
-        except json.JSONDecodeError:
-            break
-        except TypeError as error:
-            raise ValueError(f"{folder}: a line of {probe} is no sample: {error}") from error
+    file = samples_file(folder, probe)
+    samples = formats.read_records(file, _parse_sample, "sample")
+    if len(samples) < at_least:
+        raise ValueError(f"{file} is cut off: it has {len(samples)} of {at_least} samples")
     return tuple(old_reports.migrate_samples(samples))
+
+
+def _parse_sample(data: Any) -> Sample:
+    sample = Sample(**data)
+    has_times = math.isfinite(sample.start) and math.isfinite(sample.end)
+    has_texts = isinstance(sample.detail, str) and isinstance(sample.failure, str)
+    if not (has_times and has_texts and sample.outcome in _OUTCOMES):
+        raise ValueError("a value has the wrong type")
+    return sample

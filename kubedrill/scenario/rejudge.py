@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -21,9 +22,10 @@ from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes.write import ledger, load_found
-from kubedrill.results import linearizability, porcupine, run_files
+from kubedrill.results import linearizability, observed, porcupine, run_directories, run_files
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, Restored, Run, Sample, Window
+from kubedrill.system import formats, paths
 
 # The name of the file with the host's CPU load during a run.
 LOAD_FILE = "load.json"
@@ -35,15 +37,31 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     How the drill's function ended, and what it observed in the cluster, stay unchanged.
     """
     saved, samples = read(folder)
-    new_run = recalculate(saved, samples, folder)
-    # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
-    # that of a rehearsal, which may come from another run's requirements.
-    if not is_final(saved) and not saved.is_rehearsal:
-        new_run = _with_new_verdict(new_run)
-    new_run = notes.note_failed_requests(new_run)
-    run_files.save(new_run, folder)
-    report.write(new_run, samples, folder)
+    with refusing_damage(folder):
+        new_run = recalculate(saved, samples, folder)
+        # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
+        # that of a rehearsal, which may come from another run's requirements.
+        if not is_final(saved) and not saved.is_rehearsal:
+            new_run = _with_new_verdict(new_run)
+        new_run = notes.note_failed_requests(new_run)
+        with paths.staging(folder, {run_files.FILE: run_files.render(new_run)}):
+            report.write(new_run, samples, folder)
     return saved, new_run
+
+
+@contextlib.contextmanager
+def refusing_damage(folder: Path) -> Iterator[None]:
+    """Turn the errors that a run's missing or damaged files cause into a KubedrillError."""
+    try:
+        yield
+    except (FileNotFoundError, IsADirectoryError, *formats.DAMAGE) as error:
+        is_explained = isinstance(error, OSError | ValueError)
+        problem = str(error) if is_explained else f"{run_files.FILE} may be damaged: {error!r}"
+        raise KubedrillError(
+            f"the run in {folder} cannot be judged again; nothing was changed",
+            evidence=problem.splitlines()[:3],
+            todo=["see all runs: kubedrill report --list"],
+        ) from error
 
 
 def _with_new_verdict(old_run: Run) -> Run:
@@ -61,34 +79,34 @@ def _with_new_verdict(old_run: Run) -> Run:
 
 
 def save_load(load: HostLoad, directory: Path) -> None:
-    (directory / LOAD_FILE).write_bytes(TypeAdapter(LoadLog).dump_json(load.log))
+    paths.write_atomically(directory / LOAD_FILE, TypeAdapter(LoadLog).dump_json(load.log))
 
 
 def _read_load(directory: Path) -> HostLoad:
-    try:
-        content = (directory / LOAD_FILE).read_bytes()
-        return HostLoad(TypeAdapter(LoadLog).validate_json(content))
-    except (OSError, ValueError):
-        # Without this file, the load is unknown, and the excuses saved with the run are kept
-        # instead.
-        return HostLoad()
+    log = run_files.read_optional(LoadLog, directory / LOAD_FILE)
+    # Without this file, the load is unknown, and the excuses saved with the run are kept instead.
+    return HostLoad() if log is None else HostLoad(log)
 
 
 def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
-    """Return a saved run and its samples by probe, or raise KubedrillError."""
+    """Return a saved run and its samples by probe.
+
+    Raises:
+        KubedrillError: the directory has less evidence than the run was judged from.
+    """
     samples = {}
-    try:
+    with refusing_damage(folder):
         saved = run_files.load(folder)
+        observed.load_strictly(folder)
+        if run_directories.has_owner(folder):  # older runs may never have had these files
+            (folder / observed.FILE).stat()
+            (folder / LOAD_FILE).stat()
+        counts = {figures.lane: figures.samples for figures in saved.figures}
         for probe in saved.lanes:
+            count = counts.get(probe.name, 0)
             # A run that ended before a pod's log was read has no samples of that pod's probes.
-            if run_files.samples_file(folder, probe.name).exists():
-                samples[probe.name] = run_files.read_samples(folder, probe.name)
-    except (OSError, ValueError) as error:
-        raise KubedrillError(
-            f"the run in {folder} cannot be judged again",
-            evidence=[str(error)],
-            todo=["see all runs: kubedrill report --list"],
-        ) from error
+            if count or run_files.samples_file(folder, probe.name).exists():
+                samples[probe.name] = run_files.read_samples(folder, probe.name, at_least=count)
     return saved, samples
 
 
@@ -106,7 +124,8 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: 
     first_fault = min((start for start, _ in fault_windows), default=math.inf)
     load = _read_load(directory)
     check_writes = partial(_check_writes, samples, directory)
-    check_order = partial(_check_linearizability, directory)
+    counts = [requirement.found.get("operations", 0) for requirement in saved.requirements]
+    check_order = partial(_check_linearizability, directory, max(counts, default=0))
     evidence = SavedEvidence(probes, samples, figures, load, first_fault, check_writes, check_order)
     # The requirement that every probe got a response (ANSWERED) is stored only if it is missed, so
     # it is dropped here, and derived anew below.
@@ -153,6 +172,11 @@ def _check_writes(
     return lost_writes(sent_writes, stored_writes, restored)
 
 
-def _check_linearizability(directory: Path, restored: Restored | None) -> Judgement:
+def _check_linearizability(directory: Path, at_least: int, restored: Restored | None) -> Judgement:
     """Let the checker Porcupine examine the saved reads and writes, without progress output."""
-    return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
+    operations = linearizability.load(directory)
+    count = sum(operation.outcome == "ok" for operation in operations)
+    if count < at_least:
+        file = directory / linearizability.FILE
+        raise ValueError(f"{file} is cut off: it has {count} of {at_least} successful operations")
+    return porcupine.check(operations, restored, directory, lambda _: None)

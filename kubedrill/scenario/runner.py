@@ -21,7 +21,7 @@ from kubedrill.judge.verdict import (
     Ending,
 )
 from kubedrill.judge.words import notes
-from kubedrill.results import live
+from kubedrill.results import live, run_directories
 from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.live import DrillProgress, Live
 from kubedrill.results.run import Run, RunInvocation, Sample
@@ -198,7 +198,7 @@ def measure(
         started = clock.started
         system_errors.require_writable(paths.state())
         dry_run.stop_before_change(f"run {drill.name} on {describe_cluster(cluster)}")
-        directory = paths.new_folder(runs(), after=f"-{drill.name}")
+        directory = run_directories.create(runs(), drill.name)
         stack.enter_context(console.keeping_log(directory / result_screen.LOG_FILE))
 
         # These closures refer to `publish_progress` and `lab`, which are assigned further down.

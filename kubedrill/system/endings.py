@@ -16,11 +16,14 @@ from types import FrameType
 from typing import TextIO
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+# The status after output found no room. With it, a child process tells its parent the cause.
+NO_ROOM_STATUS = 128 + signal.SIGXFSZ
 
 # The first ending signal since `raising_interrupts` began.
 _first_signal: int | None = None
-# Whether a write to standard output or standard error has failed since `raising_interrupts` began.
-_is_output_lost = False
+# If a write to standard output or standard error has failed since `raising_interrupts` began, the
+# signal that stands for the cause; else 0.
+_output_signal = 0
 # Whether `request` was called. This flag persists even if code swallows the KeyboardInterrupt.
 _is_requested = False
 
@@ -31,7 +34,7 @@ def raising_interrupts() -> Iterator[None]:
 
     Signals that have a handler, or are ignored as under `nohup`, stay as they are.
     """
-    global _first_signal, _is_output_lost
+    global _first_signal, _output_signal
     old_handlers = {}
     # Only the main thread may set handlers.
     if threading.current_thread() is threading.main_thread():
@@ -41,7 +44,7 @@ def raising_interrupts() -> Iterator[None]:
                 old_handlers[number] = handler
     if old_handlers:  # empty in a nested context, which must not reset the outer one's state
         _first_signal = None
-        _is_output_lost = False
+        _output_signal = 0
     for number in old_handlers:
         signal.signal(number, interrupt)
     try:
@@ -85,19 +88,19 @@ def raise_if_requested() -> None:
         raise KeyboardInterrupt
 
 
-def handle_lost_output(stream: TextIO) -> None:
+def handle_lost_output(stream: TextIO, *, has_no_room: bool = False) -> None:
     """Handle a failed write to stdout or stderr: discard further output, and end this program.
 
     This sends a signal instead of raising, because any thread may have printed, and because code
     that undoes a fault defers signals until it is done. If the program is already ending, no signal
     is sent.
     """
-    global _is_output_lost
+    global _output_signal
     redirect_to_dev_null(stream)
-    is_already_ending = _is_output_lost or _first_signal is not None
+    is_already_ending = bool(_output_signal or _first_signal)
     if is_already_ending:
         return
-    _is_output_lost = True
+    _output_signal = signal.SIGXFSZ if has_no_room else signal.SIGPIPE
     # If the caller is handling an unrelated exception, do not mask it with an interrupt.
     handled_exception_type, _, _ = sys.exc_info()
     if handled_exception_type in (None, OSError, BrokenPipeError):
@@ -113,7 +116,7 @@ def record(number: int) -> None:
 def accept_ctrl_c() -> None:
     """Forget a Ctrl-C that was the normal way to end this command. Other endings still count."""
     global _first_signal
-    if _first_signal == signal.SIGINT and not _is_output_lost:
+    if _first_signal == signal.SIGINT and not _output_signal:
         _first_signal = None
 
 
@@ -124,9 +127,7 @@ def has_signal() -> bool:
 
 def status() -> int:
     """Return the exit status after KeyboardInterrupt: 128 plus the signal, as in a shell."""
-    if _is_output_lost:
-        return 128 + signal.SIGPIPE
-    return 128 + (_first_signal or signal.SIGINT)
+    return 128 + (_output_signal or _first_signal or signal.SIGINT)
 
 
 def redirect_to_dev_null(stream: TextIO | None) -> None:

@@ -1,16 +1,22 @@
-"""Directories of the checkout, and of caches and state (XDG Base Directory Specification)."""
+"""Directories of the checkout, and of caches and state (XDG), and the one way to store a file."""
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import shlex
+import shutil
+import stat
 import time
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError
 
 _PACKAGE = Path(__file__).resolve().parents[1]
+# The local time in the name of a directory from `new_folder`.
+TIMESTAMP = "%Y%m%d-%H%M%S"
 
 
 def repository() -> Path:
@@ -89,7 +95,7 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
     """
     moment = time.time()
     while True:
-        timestamp = time.strftime("%Y%m%d-%H%M%S", time.localtime(moment))
+        timestamp = time.strftime(TIMESTAMP, time.localtime(moment))
         directory = parent / f"{before}{timestamp}{after}"
         try:
             directory.mkdir(parents=True)
@@ -99,21 +105,117 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
             return directory
 
 
-def write_atomically(file: Path, text: str | bytes) -> None:
-    """Write a file atomically, and create missing directories.
+@contextlib.contextmanager
+def replacing(
+    target: Path, *, mode: int | None = None, is_durable: bool = False, overwrite: bool = True
+) -> Iterator[Path]:
+    """Yield a hidden path for a new file or directory, and rename it to `target` after the block.
 
-    A full disk leaves the file as it was.
+    So `target` is replaced whole or not at all. A file keeps its owner, and missing parents are
+    created. A symbolic link is replaced, too: to write through it, pass the resolved path.
+
+    Args:
+        mode: of the file, from its first byte on. By default, a file keeps its mode.
+        is_durable: the file must survive a power cut right after the block.
+        overwrite: if False, raise FileExistsError instead of replacing a file.
     """
-    file.parent.mkdir(parents=True, exist_ok=True)
-    unfinished = file.with_name(f".{file.name}-{os.urandom(4).hex()}")
+    target.parent.mkdir(parents=True, exist_ok=True)
+    unfinished = target.with_name(temporary_prefix(target) + os.urandom(4).hex())
     try:
-        if isinstance(text, bytes):
-            unfinished.write_bytes(text)
+        old = target.stat() if target.is_file() else None
+        if mode is None and old:
+            mode = stat.S_IMODE(old.st_mode)
+        if mode is not None:
+            unfinished.touch(0o600, exist_ok=False)
+        yield unfinished
+        # Only root may give a file away, and some file systems have neither owners nor modes.
+        if old:
+            with contextlib.suppress(PermissionError):
+                os.chown(unfinished, old.st_uid, old.st_gid)
+        if mode is not None:
+            with contextlib.suppress(PermissionError):
+                unfinished.chmod(mode)
+        if is_durable:
+            sync(unfinished)
+        if overwrite:
+            unfinished.replace(target)
         else:
-            unfinished.write_text(text)
-        unfinished.replace(file)
+            _rename_unless_taken(unfinished, target)
+        if is_durable:
+            sync(target.parent)  # a directory stores the names of its files
+    except OSError as error:
+        # A failed write names no file, and the hidden name tells a user nothing.
+        if error.errno and str(error.filename or unfinished).startswith(str(unfinished)):
+            raise OSError(error.errno, error.strerror, str(target)) from error
+        raise
     finally:
-        unfinished.unlink(missing_ok=True)
+        if unfinished.is_dir():
+            shutil.rmtree(unfinished)
+        elif unfinished.exists():
+            unfinished.unlink()
+
+
+def _rename_unless_taken(unfinished: Path, target: Path) -> None:
+    try:
+        os.link(unfinished, target)  # unlike a rename, this fails if the name is taken
+    except OSError:
+        if os.path.lexists(target):
+            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(target)) from None
+        unfinished.replace(target)  # a USB stick has no hard links
+
+
+def temporary_prefix(target: Path) -> str:
+    """Return how the hidden names of `replacing` begin. They fit into 255 bytes."""
+    return f".{target.name[:50]}.kubedrill-"
+
+
+def sync(path: Path) -> None:
+    """Flush a file or a directory to disk."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def write_atomically(
+    file: Path, content: str | bytes, *, mode: int | None = None, is_durable: bool = False
+) -> None:
+    with replacing(file, mode=mode, is_durable=is_durable) as unfinished:
+        unfinished.write_bytes(_encode(content))
+
+
+def copy_atomically(source: Path | str, target: Path | str, *, mode: int | None = None) -> None:
+    with replacing(Path(target), mode=mode) as unfinished:
+        shutil.copyfile(source, unfinished)
+
+
+@contextlib.contextmanager
+def staging(directory: Path, contents: Mapping[str, str | bytes]) -> Iterator[None]:
+    """Write files that belong together, and give them their names after the block, the first last.
+
+    If a write or the block fails, no file is replaced.
+    """
+    with contextlib.ExitStack() as stack:
+        for name, content in contents.items():
+            unfinished = stack.enter_context(replacing(directory / name))
+            unfinished.write_bytes(_encode(content))
+        yield
+
+
+def write_directory(directory: Path, contents: Mapping[str, str | bytes]) -> None:
+    """Write all files or none. A new directory appears only with all of them."""
+    with contextlib.ExitStack() as stack:
+        # An existing directory is not replaced: it may be a mount, or a shell's current directory.
+        if not directory.exists():
+            directory = stack.enter_context(replacing(directory))
+            directory.mkdir()
+        stack.enter_context(staging(directory, contents))
+
+
+def _encode(content: str | bytes) -> bytes:
+    # A lone surrogate, such as a broken character in a pod's message, must not cost the file.
+    return content if isinstance(content, bytes) else content.encode("utf-8", "replace")
 
 
 def as_root(command: str) -> str:

@@ -17,16 +17,21 @@ USE_OTHER_DISK_HINT = (
     "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
 )
 _OR_OTHER_DISK = f"or {USE_OTHER_DISK_HINT}"
+_MAKE_ROOM = (
+    "remove unused builds: kubedrill prune",
+    "or remove old runs: kubedrill prune --runs-older-than DAYS",
+    _OR_OTHER_DISK,
+)
 # Message and advice by errno, for causes that a user can fix. Any other error is a bug in
 # kubedrill, and keeps its traceback.
 _REASONS = {
     errno.ENOSPC: (
         "a disk of this machine is full",
-        ("make room: kubedrill prune", _OR_OTHER_DISK),
+        _MAKE_ROOM,
     ),
     errno.EDQUOT: (
         "this user's disk quota is used up",
-        ("make room: kubedrill prune", _OR_OTHER_DISK),
+        _MAKE_ROOM,
     ),
     errno.EROFS: ("a directory of this machine is read-only", (USE_OTHER_DISK_HINT,)),
     errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _OR_OTHER_DISK)),
@@ -46,8 +51,10 @@ _REASONS = {
 }
 
 
-def explain_error(error: OSError | RuntimeError) -> KubedrillError | None:
+def explain_error(error: OSError | RuntimeError | MemoryError) -> KubedrillError | None:
     """Return an error that names the cause and gives advice; None if the user cannot fix it."""
+    if isinstance(error, MemoryError):
+        return KubedrillError("this process has no memory left", todo=["see its limit: ulimit -v"])
     if not isinstance(error, RuntimeError):
         return _explain_os_error(error)
     if "start new thread" not in str(error):
@@ -81,9 +88,25 @@ def _explain_os_error(error: OSError) -> KubedrillError | None:
     if error.errno not in _REASONS:
         return None
     message, suggestions = _REASONS[error.errno]
-    if error.errno == errno.ENOSPC:
-        evidence += _describe_full_disks()  # a failed write does not name its file
+    if error.errno in (errno.ENOSPC, errno.EDQUOT) and isinstance(error.filename, str):
+        evidence.append(_describe_disk(error.filename))
+    elif error.errno == errno.ENOSPC:
+        evidence += _describe_full_disks()  # a failed write to a log does not name its file
     return KubedrillError(message, evidence=evidence, todo=suggestions)
+
+
+def explain_write_error(error: OSError, message: str, todo: str) -> KubedrillError:
+    """Return the error for a path that the user has named. It names the disk, if that is full."""
+    evidence = [str(error)]
+    if error.errno in (errno.ENOSPC, errno.EDQUOT) and isinstance(error.filename, str):
+        evidence.append(_describe_disk(error.filename))
+    return KubedrillError(message, evidence=evidence, todo=[todo])
+
+
+def _describe_disk(file: str) -> str:
+    path = Path(os.path.realpath(file))
+    mount = next(parent for parent in (path, *path.parents) if os.path.ismount(parent))
+    return f"no space is left on the disk that is mounted at {mount}"
 
 
 def why_unwritable(folder: Path) -> str:
@@ -122,6 +145,7 @@ def require_writable(*folders: Path) -> None:
             evidence=problems,
             todo=[
                 "make room there, or take the directories over if another user owns them",
+                "to remove old runs: kubedrill prune --runs-older-than DAYS",
                 _OR_OTHER_DISK,
             ],
         )

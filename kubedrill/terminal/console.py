@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import itertools
 import os
 import re
@@ -123,15 +124,29 @@ class _StandardStream:
         stream = self._stream
         if stream is None:  # closed before this program began
             return
-        has_failed = False
         try:
             operation(stream)
-        except OSError:
-            has_failed = True
+        except OSError as error:
+            failure = error
+        else:
+            return
+        # Any other error means that the reader is gone, which needs no message.
+        has_no_room = failure.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+        if has_no_room:
+            self._report_no_room(failure)
         # This call discards further output and interrupts the program. It must be outside the
         # `except` block, because it checks whether the caller is handling an exception.
-        if has_failed:
-            endings.handle_lost_output(stream)
+        endings.handle_lost_output(stream, has_no_room=has_no_room)
+
+    def _report_no_room(self, failure: OSError) -> None:
+        from kubedrill.system.system_errors import explain_write_error
+
+        failure.filename = os.path.realpath(f"/dev/{self._name}")
+        todo = "make room, or send the output to another disk"
+        error = explain_write_error(failure, "the output is incomplete: it cannot be written", todo)
+        # Standard error may lead to the same disk. Unbuffered, the text cannot fail again at exit.
+        with contextlib.suppress(OSError):
+            os.write(2, os.fsencode(f"kubedrill: {error}\n"))
 
 
 _OUT = cast(IO[str], _StandardStream("stdout"))

@@ -107,11 +107,7 @@ class World:
         return []
 
     def write(self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> None:
-        assert (folder / "report.json").exists()
         self.did.append(f"page of {len(samples)} probes")
-
-    def index(self, _runs: Path) -> None:
-        self.did.append("index of all")
 
 
 class FakeMonitor:

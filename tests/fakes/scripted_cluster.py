@@ -115,9 +115,6 @@ class Pages:
         (folder / "junit.xml").write_bytes(junit.xml(run))
         (folder / "index.html").write_text(f"page of {run.drill}")
 
-    def index(self, _runs: Path) -> None:
-        pass
-
 
 class ScriptedCluster:
     """Stands for the cluster, its runner, and the `Lab` of each run.

@@ -17,7 +17,7 @@ from kubedrill.checkup.fixes import json_patch, patch_file
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
-from kubedrill.system import dry_run, writable
+from kubedrill.system import dry_run, paths, system_errors, writable
 
 # The comment at the top of kustomization.yaml.
 _HEADER = f"""\
@@ -144,9 +144,7 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
                     todo=["name a new directory, or delete this one if you do not use it"],
                 )
         dry_run.stop_before_change()
-        directory.mkdir(parents=True, exist_ok=True)
-        for name, text in texts.items():
-            (directory / name).write_bytes(text.encode())
+        paths.write_directory(directory, texts)
     except OSError as error:
         message = f"{directory} cannot be written: {error.strerror}"
-        raise KubedrillError(message, todo=["name another one"]) from error
+        raise system_errors.explain_write_error(error, message, "name another one") from error

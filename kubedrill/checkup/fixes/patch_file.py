@@ -21,7 +21,6 @@ from __future__ import annotations
 import itertools
 import os
 import shutil
-import stat
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -29,10 +28,9 @@ from typing import Any
 from kubedrill.application.metadata import LAST_APPLIED_ANNOTATION, annotations_of, key_of
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.findings import Finding
-from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
-from kubedrill.system import dry_run, writable
+from kubedrill.system import dry_run, paths, system_errors, writable
 
 _HEADER = """\
 # Written by kubedrill checkup.
@@ -70,16 +68,15 @@ def write(file: Path, content: str) -> Path | None:
     try:
         writable.require_file(file)
         dry_run.stop_before_change()
-        backup = _back_up(file, content)
-        with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:
-            # Only a regular file can be truncated. The path may be /dev/stdout or a pipe.
-            if stat.S_ISREG(os.fstat(sink.fileno()).st_mode):
-                os.fchmod(sink.fileno(), 0o600)
-                sink.truncate()
-            sink.write(content)
+        if file.exists() and not file.is_file():  # a terminal or a pipe, such as /dev/stdout
+            file.write_text(content, encoding="utf-8")
+            return None
+        with paths.replacing(file.resolve(), mode=0o600) as unfinished:
+            unfinished.write_text(content, encoding="utf-8")
+            backup = _back_up(file, content)
     except OSError as error:
         message = f"{file} cannot be written: {error.strerror}"
-        raise KubedrillError(message, todo=["name another file"]) from error
+        raise system_errors.explain_write_error(error, message, "name another file") from error
     return backup
 
 
@@ -90,7 +87,9 @@ def _back_up(file: Path, content: str) -> Path | None:
     # The candidates are FILE.orig, FILE.orig1, FILE.orig2, and so on.
     names = (file.with_name(f"{file.name}.orig{number or ''}") for number in itertools.count())
     free_name = next(name for name in names if not os.path.lexists(name))
-    return Path(shutil.copy2(file, free_name))
+    with paths.replacing(free_name) as unfinished:
+        shutil.copy2(file, unfinished)
+    return free_name
 
 
 def _add_apply_directives(patch: Object, live: Object) -> Object:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import webbrowser
 from collections.abc import Sequence
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from kubedrill import report as reports
@@ -25,7 +26,7 @@ from kubedrill.remote import hand
 from kubedrill.remote.node import RemoteNodes
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
-from kubedrill.results import history
+from kubedrill.results import history, run_directories
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, caretaker, discovery
 from kubedrill.scenario.output.mistakes import traced
@@ -211,11 +212,16 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
 
 def _find_newest_report(console: Console, runs: Path, drill: str) -> Path:
     """Return the directory of the newest run with a report. Mention a newer run without one."""
-    # The search is recursive: CI collects the runs of several machines, each in its own directory.
     pattern = f"{_TIMESTAMP_GLOB}{drill or '*'}"
-    begun_runs = [log.parent for log in runs.rglob(f"{pattern}/log.txt")]
-    runs_with_page = [page.parent for page in runs.rglob(f"{pattern}/index.html")]
-    reported_runs = [run for run in runs_with_page if (run / "report.json").exists()]
+    begun_runs = []
+    reported_runs = []
+    for directory, names in run_directories.walk(runs):
+        if not fnmatchcase(directory.name, pattern):
+            continue
+        if "log.txt" in names:
+            begun_runs.append(directory)
+        if "index.html" in names and "report.json" in names:
+            reported_runs.append(directory)
     reported_runs.sort(key=lambda run: run.name)
     newest = max(begun_runs, key=lambda run: run.name, default=None)
     # The name of a run begins with its date and time, so a greater name is a newer run.

@@ -24,7 +24,7 @@ from kubedrill.matrix.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipp
 from kubedrill.report import combinations
 from kubedrill.results import history
 from kubedrill.scenario import Scenario, discovery, settings
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 from kubedrill.system.paths import expand_home
 from kubedrill.terminal.console import Console, raw, several
 
@@ -335,7 +335,7 @@ def _find_second_minor(job: Job, minor_by_drill: Mapping[str, str]) -> str:
 
 def _read_plan(file: Path) -> Sequence[Job]:
     try:
-        return planning.parse_jobs(json.loads(file.read_text()))
+        return planning.parse_jobs(formats.read_json(file))
     except (OSError, ValueError) as error:
         raise InvalidSpec(
             f"{file} is no plan",

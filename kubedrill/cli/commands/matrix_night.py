@@ -221,7 +221,7 @@ class _Recorder:
                 publish.copy_run(
                     source, target, self._night / PARTS, publishes_all=self._publishes_all
                 )
-            except OSError as error:  # the verdict must not be lost with its report
+            except (OSError, ValueError) as error:  # the verdict must not be lost with its report
                 sentence = f"{result.sentence} (its report was not copied: {error})"
                 return replace(result, sentence=sentence, report="")
             self._results_by_report[outcome.report] = result

@@ -17,7 +17,7 @@ from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.errors import KubedrillError
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.system import dry_run, live_line
+from kubedrill.system import dry_run, formats, live_line
 from kubedrill.terminal.console import raw
 
 # The version of the JSON format.
@@ -141,6 +141,6 @@ def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
 def _read_json(file: Path) -> object:
     """Return the parsed content of a JSON file; None if it was deleted during a long run."""
     try:
-        return json.loads(file.read_text())
+        return formats.read_json(file)
     except FileNotFoundError:
         return None

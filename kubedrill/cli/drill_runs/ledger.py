@@ -96,6 +96,7 @@ class Ledger:
     def _save_junit_file(self) -> None:
         """Write the JUnit file of the drills without a report. If none is left, remove the file."""
         from kubedrill.report import junit
+        from kubedrill.results import run_directories
 
         unfinished = [outcome for outcome in self.outcomes if outcome.report is None]
         has_nothing_to_change = not unfinished and self._junit_file is None
@@ -104,11 +105,10 @@ class Ledger:
         # Ignore a directory that cannot be written: each drill reports that problem itself.
         with contextlib.suppress(OSError):
             if self._junit_file is None:
-                directory = paths.new_folder(paths.state() / "runs", after="-unfinished")
+                directory = run_directories.create(paths.state() / "runs", "unfinished")
                 self._junit_file = directory / "junit.xml"
             if unfinished:
                 paths.write_atomically(self._junit_file, junit.build_unfinished_xml(unfinished))
                 return
-            self._junit_file.unlink()
-            self._junit_file.parent.rmdir()
+            run_directories.remove(self._junit_file.parent)
             self._junit_file = None

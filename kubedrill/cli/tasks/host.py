@@ -217,16 +217,25 @@ def build(
             "also remove what this version uses: the next `kubedrill up` builds everything again"
         ),
         "dry_run": "only list what would be removed",
+        "runs_older_than": "remove old runs instead, with their reports. Trends stay",
     },
+    values={"runs_older_than": "DAYS"},
 )
-def prune(_: Context, dry_run: bool = False, all: bool = False) -> int:
-    """Remove builds that nothing uses any more.
+def prune(_: Context, dry_run: bool = False, all: bool = False, runs_older_than: str = "") -> int:
+    """Remove builds that nothing uses any more, or old runs.
 
     It keeps what this version of kubedrill or any cluster uses.
 
     Examples:
         kubedrill prune --dry-run
+        kubedrill prune --runs-older-than 30
     """
+    if runs_older_than:
+        from kubedrill.cli.commands import old_runs
+
+        old_runs.prune(console(), runs_older_than, dry=dry_run)
+        if not all:
+            return 0
     from kubedrill.cli.commands import host
 
     return host.prune(console(), dry=dry_run, everything=all)

@@ -9,15 +9,20 @@ import io
 import itertools
 import tarfile
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
-from kubedrill.system import dry_run, parallel, writable
+from kubedrill.system import dry_run, parallel, paths, writable
 from kubedrill.system.masking.masks import SECRETS
 
+_PIECE_BYTES = 16 * 2**20
+# Twice the largest Secret, which leaves room for its encodings.
+_OVERLAP_BYTES = 2 * 2**20
 _JOURNAL_FILE = "journal.txt"
 _CONSOLE_FILE = "console.txt"
 # The trees to copy. /etc/kubernetes/pki and the kubeconfigs are left out, because they hold keys.
@@ -92,14 +97,27 @@ def mask_files(directory: Path) -> None:
     if not SECRETS.values:
         return
     for file in [path for path in directory.rglob("*") if path.is_file()]:
-        is_rotated = file.suffix == ".gz"
         try:
-            content = gzip.decompress(file.read_bytes()) if is_rotated else file.read_bytes()
-            masked = SECRETS.in_bytes(content)
-            if masked != content:
-                file.write_bytes(gzip.compress(masked, 1) if is_rotated else masked)
+            _mask_file(file)
         except (OSError, EOFError, zlib.error):
             file.unlink(missing_ok=True)
+
+
+def _mask_file(file: Path) -> None:
+    open_log: Callable[..., Any] = open
+    if file.suffix == ".gz":  # a rotated log
+        open_log = partial(gzip.open, compresslevel=1)
+    with (
+        paths.replacing(file) as unfinished,
+        open_log(file, "rb") as source,
+        open_log(unfinished, "wb") as sink,
+    ):
+        # A secret may have several lines. So the end of each piece is searched again with the next.
+        masked = b""
+        while piece := source.read(_PIECE_BYTES) + source.readline(_OVERLAP_BYTES):
+            sink.write(masked[:-_OVERLAP_BYTES])
+            masked = SECRETS.in_bytes(masked[-_OVERLAP_BYTES:] + piece)
+        sink.write(masked)
 
 
 def _save_system_logs(node: Node, directory: Path) -> list[str]:

@@ -7,8 +7,6 @@ file is written before the injection, and removed only once the undo has succeed
 from __future__ import annotations
 
 import json
-import os
-import secrets
 import time
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
@@ -26,7 +24,7 @@ from kubedrill.faults.model import (
     parse_cluster_undo,
     to_data,
 )
-from kubedrill.system import formats
+from kubedrill.system import formats, paths
 from kubedrill.system.locks import Owner
 
 _SUFFIX = ".json"
@@ -72,7 +70,10 @@ class Entry:
 
     @classmethod
     def from_json(cls, text: str) -> Entry:
-        data: Any = json.loads(text)
+        return cls.from_data(formats.parse_json(text))
+
+    @classmethod
+    def from_data(cls, data: Any) -> Entry:
         try:
             format_number = formats.pop_number(data, "this entry of the journal", newest=FORMAT)
             process = data["owner"]
@@ -89,7 +90,7 @@ class Entry:
                 whole=parse_cluster_undo(data.get("whole")),
                 format=format_number,
             )
-        except (AttributeError, KeyError, TypeError) as error:
+        except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
             raise ValueError(f"not a journal entry: {type(error).__name__} {error}") from error
 
 
@@ -128,20 +129,8 @@ class Journal:
 
     def write(self, entry: Entry) -> None:
         """Write an entry so that it survives a power cut right after this call."""
-        self.folder.mkdir(parents=True, exist_ok=True)
-        temporary_file = self.folder / f".{entry.id}-{secrets.token_hex(4)}"
-        try:
-            with temporary_file.open("w") as stream:
-                stream.write(entry.to_json())
-                stream.flush()
-                os.fsync(stream.fileno())
-            temporary_file.rename(self._path_of(entry))
-        finally:
-            temporary_file.unlink(missing_ok=True)
-        # A directory stores the names of its files, and its parent directory stores the directory's
-        # name. Both must reach the disk.
-        for directory in (self.folder, self.folder.parent):
-            _sync_directory(directory)
+        paths.write_atomically(self._path_of(entry), entry.to_json(), is_durable=True)
+        paths.sync(self.folder.parent)  # it stores the name of the journal, which may be new
 
     def has(self, entry: Entry) -> bool:
         """Return whether an entry was written and not removed yet."""
@@ -151,7 +140,7 @@ class Journal:
         """Remove the entry of a fault that was undone. Nothing happens if the entry is missing."""
         self._path_of(entry).unlink(missing_ok=True)
         if self.folder.exists():
-            _sync_directory(self.folder)
+            paths.sync(self.folder)
 
     def ids(self) -> list[str]:
         """Return the ids of all entries, readable or not, the oldest first."""
@@ -162,7 +151,7 @@ class Journal:
         for path in self._list_files():
             if path.stem == entry_id:
                 path.unlink()
-                _sync_directory(self.folder)
+                paths.sync(self.folder)
 
     def read(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
         """Return all entries, the oldest first, and a sentence for each unreadable file."""
@@ -170,11 +159,11 @@ class Journal:
         unreadable_files = []
         for path in self._list_files():
             try:
-                entries.append(Entry.from_json(path.read_text()))
+                entries.append(Entry.from_data(formats.read_json(path)))
             except FileNotFoundError:
                 continue  # its owner has just undone the fault
             except (OSError, ValueError) as error:
-                unreadable_files.append(f"{path}: {error}")
+                unreadable_files.append(f"{path}: {str(error).removeprefix(f'{path} ')}")
         entries.sort(key=lambda entry: (entry.number, entry.mark))
         return tuple(entries), tuple(unreadable_files)
 
@@ -209,12 +198,3 @@ class Journal:
 def _parse_number(path: Path) -> int:
     number = path.name.partition("-")[0]
     return int(number) if number.isdecimal() else 0
-
-
-def _sync_directory(directory: Path) -> None:
-    """Flush a directory to disk, so that added and removed files survive a power cut."""
-    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)

@@ -334,5 +334,5 @@ def _keep_on_host(name: str, text: str) -> str:
     directory = paths.state() / "kept"
     directory.mkdir(mode=0o700, exist_ok=True)
     file = directory / f"{name}.{hashlib.sha256(text.encode()).hexdigest()[:8]}"
-    file.write_text(text)
+    paths.write_atomically(file, text, mode=0o600, is_durable=True)
     return str(file)

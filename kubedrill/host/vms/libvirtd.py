@@ -115,7 +115,7 @@ def _start_daemon(
         wait_until_responding()
         return "started libvirt (systemctl start libvirtd)"
     old_settings = conf.read_text() if conf.exists() else ""
-    conf.write_text(with_settings(old_settings))
+    paths.write_atomically(conf.resolve(), with_settings(old_settings))
     log = paths.state() / "libvirtd.log"
     poll = start(["libvirtd"], log)
     wait_until_responding(poll, log)

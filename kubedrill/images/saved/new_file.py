@@ -1,14 +1,14 @@
-"""Write an output file atomically, and never overwrite a file unless the user asks for that."""
+"""Never overwrite an output file unless the user asks for that."""
 
 from __future__ import annotations
 
 import contextlib
 import os
-import secrets
 from collections.abc import Iterator
 from pathlib import Path
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.system import paths
 
 
 def exists_error(what: object) -> InvalidSpec:
@@ -39,21 +39,9 @@ def require_free(file: Path, *, overwrite: bool) -> None:
 def writing(file: Path, *, overwrite: bool) -> Iterator[Path]:
     """Yield a hidden temporary path, and rename it to `file` if the `with` block succeeds."""
     require_free(file, overwrite=overwrite)
-    unfinished = file.with_name(f".unfinished-{secrets.token_hex(4)}")
     try:
-        yield unfinished
-        with unfinished.open("rb") as opened:
-            os.fsync(opened.fileno())
-        if not overwrite:
-            try:
-                # Link instead of renaming: a link fails if another process has created the file
-                # meanwhile.
-                os.link(unfinished, file)
-                return
-            except OSError:
-                # Either the file exists, and this check raises; or the file system has no hard
-                # links, as on a USB stick, and the rename below is used.
-                require_free(file, overwrite=False)
-        unfinished.replace(file)
-    finally:
-        unfinished.unlink(missing_ok=True)
+        with paths.replacing(file, is_durable=True, overwrite=overwrite) as unfinished:
+            yield unfinished
+    except FileExistsError:
+        require_free(file, overwrite=overwrite)  # another process may have created it meanwhile
+        raise

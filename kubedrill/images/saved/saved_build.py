@@ -16,13 +16,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import IO, Any
 
-from pydantic import BaseModel, Field, ValidationError
+from pydantic import BaseModel, Field
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import processor
 from kubedrill.host.docker import engine
 from kubedrill.images import digest
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 
 # Raise this number when an older kubedrill would misread a file.
 FORMAT = 1
@@ -168,7 +168,7 @@ def _read_description(file: Path, location: str) -> Description:
             why = f"it has format {saved_format}, and this kubedrill reads format {FORMAT}"
             raise _other_version_error(location, why)
         return Description.model_validate(fields)
-    except (ValueError, ValidationError, KeyError, TypeError) as error:
+    except (*formats.DAMAGE, RecursionError) as error:
         raise _damaged_error(location, f"{DESCRIPTION} is invalid") from error
 
 

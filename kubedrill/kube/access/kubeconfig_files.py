@@ -9,7 +9,6 @@ import io
 import os
 import shlex
 import stat
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -18,8 +17,8 @@ from yaml.nodes import MappingNode
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_yaml
-from kubedrill.kube.access.kubeconfig_lock import hold_lock, temporary_prefix
-from kubedrill.system import dry_run, paths, writable
+from kubedrill.kube.access.kubeconfig_lock import hold_lock
+from kubedrill.system import dry_run, paths, system_errors, writable
 
 # A temporary file older than this many seconds was left by a killed process: writing one takes
 # milliseconds.
@@ -116,9 +115,8 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
             for file in {path, real_path}:
                 _remove_leftovers(file)
     except OSError as error:
-        raise KubedrillError(
-            f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_OTHER_FILE_HINT]
-        ) from error
+        message = f"cannot write the kubeconfig {path}"
+        raise system_errors.explain_write_error(error, message, _OTHER_FILE_HINT) from error
 
 
 def _exists(path: Path) -> bool:
@@ -168,41 +166,12 @@ def _replace(path: Path, text: str) -> None:
     if path.exists() and path.stat().st_nlink > 1:
         _overwrite(path, text)  # the other hard links would keep the old text
         return
-    # mkstemp gives the file the mode 0600.
-    descriptor, temporary_name = tempfile.mkstemp(prefix=temporary_prefix(path), dir=path.parent)
     try:
-        with os.fdopen(descriptor, "w", encoding="utf-8", newline="") as file:
-            if path.exists():
-                _copy_owner(path, descriptor)
-            file.write(text)
-            file.flush()
-            os.fsync(descriptor)
-        try:
-            Path(temporary_name).replace(path)
-        except OSError as error:
-            if error.errno != errno.EBUSY:
-                raise
-            _overwrite(path, text)  # a file that is mounted into a container cannot be replaced
-    finally:
-        Path(temporary_name).unlink(missing_ok=True)
-    _sync_directory(path.parent)  # a rename is on disk only when its directory is synced
-
-
-def _copy_owner(original: Path, descriptor: int) -> None:
-    status = original.stat()
-    if status.st_uid != os.geteuid():
-        os.fchown(descriptor, status.st_uid, -1)  # -1 leaves the group unchanged
-    # A user who has left the file's group cannot keep that group.
-    with contextlib.suppress(PermissionError):
-        os.fchown(descriptor, -1, status.st_gid)
-
-
-def _sync_directory(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+        paths.write_atomically(path, text, mode=0o600, is_durable=True)
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+        _overwrite(path, text)  # a file that is mounted into a container cannot be replaced
 
 
 def _overwrite(path: Path, text: str) -> None:
@@ -234,7 +203,7 @@ def _write_all(file: io.FileIO, data: bytes) -> None:
 def _remove_leftovers(file: Path) -> None:
     """Remove temporary files that killed processes left beside a file, because they hold keys."""
     for sibling in file.parent.iterdir():
-        if sibling.name.startswith(temporary_prefix(file)):
+        if sibling.name.startswith(paths.temporary_prefix(file)):
             with contextlib.suppress(FileNotFoundError, PermissionError):
                 if time.time() - sibling.lstat().st_mtime > _LEFTOVER_SECONDS:
                     sibling.unlink()

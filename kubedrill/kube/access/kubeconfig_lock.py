@@ -20,11 +20,6 @@ if TYPE_CHECKING:
 PATIENCE = 10.0
 
 
-def temporary_prefix(path: Path) -> str:
-    """Return the prefix of all temporary files that kubedrill creates beside `path`."""
-    return f".{path.name}.kubedrill-"
-
-
 def lock_of(path: Path) -> Path:
     """Return the path of a kubeconfig's lock, which is `<file>.lock`.
 

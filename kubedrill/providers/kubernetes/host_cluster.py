@@ -15,7 +15,7 @@ from typing import Any
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers import way
-from kubedrill.system import parallel, shell
+from kubedrill.system import formats, parallel, paths, shell
 from kubedrill.system.shell import Result
 
 # The kubelet's port, used to test whether this machine can reach a node. If the node accepts or
@@ -195,7 +195,6 @@ class ClusterLocation:
 
     def save(self, file: Path) -> None:
         """Store the location in a file that `load` reads."""
-        file.parent.mkdir(parents=True, exist_ok=True)
         stored = {
             "host": self.host.to_json(),
             "namespace": self.namespace,
@@ -203,23 +202,20 @@ class ClusterLocation:
             "slow": self.slow,
             "proxy": self.proxy,
         }
-        # Write atomically. The temporary name is random, because threads that create nodes may save
-        # the file at the same time.
-        temporary = file.with_suffix(f".{secrets.token_hex(4)}")
-        temporary.touch(mode=0o600)
-        temporary.write_text(json.dumps(stored))
-        temporary.replace(file)
+        paths.write_atomically(file, json.dumps(stored), mode=0o600)
 
 
 def load(file: Path) -> ClusterLocation:
     """Read a nested cluster's location from a file that `ClusterLocation.save` wrote."""
     try:
-        stored = json.loads(file.read_text())
+        stored = formats.read_json(file)
+        host = HostCluster.from_json(stored["host"])
+        proxy = stored.get("proxy", "")
+        return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"], proxy)
     except FileNotFoundError:
         raise NotFound(f"there is no network of {file.stem}") from None
-    host = HostCluster.from_json(stored["host"])
-    proxy = stored.get("proxy", "")
-    return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"], proxy)
+    except formats.DAMAGE as error:
+        raise KubedrillError(f"{file} cannot be read", evidence=[str(error)]) from error
 
 
 def require_reachable_proxy(proxy: str) -> None:

@@ -19,6 +19,7 @@ from kubedrill.host import facts
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.spec import Vm, VmCluster, from_json
+from kubedrill.system import paths
 from kubedrill.terminal.hints import name_flag
 
 _PREFIX = "checkpoint-"
@@ -105,9 +106,7 @@ class CheckpointFiles:
             "taken": time.time(),
             "mebibytes": facts.mebibytes(self.directory),
         }
-        temporary = self.directory / "index"
-        temporary.write_text(json.dumps(index))
-        temporary.replace(self.index)
+        paths.write_atomically(self.index, json.dumps(index))
 
     def require_restorable(self) -> None:
         """Raise if the checkpoint is missing, or if a file that its VMs need is missing.
@@ -167,4 +166,4 @@ def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:
     name = f"{vm.name}.known"
     (target / name).unlink(missing_ok=True)
     if (source / name).exists():
-        shutil.copy(source / name, target / name)
+        paths.copy_atomically(source / name, target / name)

@@ -101,7 +101,7 @@ class VagrantProvider:
         shutil.rmtree(directory, ignore_errors=True)  # whatever a killed run has left
         directory.mkdir(parents=True, mode=0o700)
         try:
-            shutil.copy(paths.repository() / "Vagrantfile", directory / "Vagrantfile")
+            paths.copy_atomically(paths.repository() / "Vagrantfile", directory / "Vagrantfile")
             _create_ssh_key(directory / "id_ed25519", comment=f"kubedrill {cluster}")
             # Save the state before creating the network, so that `remove_cluster` can find the
             # network if this process is killed.
@@ -307,7 +307,7 @@ class VagrantProvider:
         file = directory / "slowness"
         with file_lock(f"{file}.lock"):
             if not file.exists():
-                file.write_text(f"{speed.measure_processor(node)}\n")
+                paths.write_atomically(file, f"{speed.measure_processor(node)}\n")
 
 
 def driver_of(spec: ClusterSpec, network: NetworkSpec | None) -> str:
@@ -327,9 +327,7 @@ def _create_ssh_key(file: Path, comment: str) -> None:
 
 def _link_box(directory: Path, box: Path) -> None:
     """Put a link to a box, and a copy of the box's ssh key, into a cluster's directory."""
-    key = directory / "box.key"
-    shutil.copy(box.with_suffix(".key"), key)
-    key.chmod(0o600)
+    paths.copy_atomically(box.with_suffix(".key"), directory / "box.key", mode=0o600)
     link = directory / box.name
     if not link.exists():
         with contextlib.suppress(FileExistsError):

@@ -112,14 +112,14 @@ def to_json(cluster: VmCluster, folder: Path) -> str:
 def from_json(text: str, name: str) -> VmCluster:
     """Return the description that `to_json` wrote for the cluster `name`."""
     try:
-        content = json.loads(text)
+        content = formats.parse_json(text)
         formats.pop_number(content, "the saved state of a cluster of VMs")
         stored = content["kept"]
         vms = tuple(Vm(**vm) for vm in stored.pop("vms"))
         return VmCluster(**stored, vms=vms)
     except formats.NewerFormat:
         raise
-    except (AttributeError, ValueError, KeyError, TypeError) as error:
+    except formats.DAMAGE as error:
         raise KubedrillError(
             "the saved state of a cluster of VMs cannot be read",
             evidence=[str(error)],

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.vagrant.spec import FILE, Vm, VmCluster, from_json, to_json
+from kubedrill.system import paths
 from kubedrill.system.locks import file_lock
 
 
@@ -26,9 +27,7 @@ def load(folder: Path) -> VmCluster:
 
 def save(folder: Path, cluster: VmCluster) -> None:
     """Store the description of a cluster atomically."""
-    temporary = folder / f".{FILE}.new"
-    temporary.write_text(to_json(cluster, folder))
-    temporary.replace(folder / FILE)
+    paths.write_atomically(folder / FILE, to_json(cluster, folder))
 
 
 class StoredCluster:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -131,7 +130,7 @@ def _open_report(path: Path) -> Iterator[dict[str, Any]]:
     todo = ["name the report.json of an earlier rehearsal, which --out keeps"]
     file = path / "report.json" if path.is_dir() else path
     try:
-        report = json.loads(file.read_bytes())
+        report = formats.read_json(file)
         old_reports.migrate(report)
         yield report
     except formats.NewerFormat:
@@ -139,5 +138,7 @@ def _open_report(path: Path) -> Iterator[dict[str, Any]]:
     except OSError as error:
         problem = f"cannot read the baseline {path}: {error.strerror}"
         raise InvalidSpec(problem, todo=todo) from error
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise InvalidSpec(f"{path} has no table of a rehearsal", todo=todo) from error
+    except formats.DAMAGE as error:
+        problem = f"{path} has no table of a rehearsal"
+        evidence = str(error).splitlines()[:1] if isinstance(error, ValueError) else []
+        raise InvalidSpec(problem, evidence=evidence, todo=todo) from error

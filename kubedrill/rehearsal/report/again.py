@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import filterfalse
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError
@@ -34,12 +35,11 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
     missing = [row.name for row in evidence.rows if row.probe_name not in samples]
     if missing and evidence.played.events:
         raise KubedrillError(problem, evidence=[f"the samples of {missing[0]} are missing"])
-    # Drop the requirements of the table's cells, which are made again. Keep those of a drill that
-    # `--event` added, and recalculate them.
-    drill_requirements = tuple(
-        requirement for requirement in saved.requirements if not table.belongs_to_cell(requirement)
-    )
-    run = rejudge.recalculate(replace(saved, requirements=drill_requirements), samples, directory)
-    run = verdict.judge(run, samples, evidence)
-    result_files.write(result_files.RehearsalResult(run, samples, evidence, directory))
+    with rejudge.refusing_damage(directory):
+        # Drop the requirements of the table's cells, which are made again. Keep those of a drill
+        # that `--event` added, and recalculate them.
+        drill_requirements = tuple(filterfalse(table.belongs_to_cell, saved.requirements))
+        run = replace(saved, requirements=drill_requirements)
+        run = verdict.judge(rejudge.recalculate(run, samples, directory), samples, evidence)
+        result_files.write(result_files.RehearsalResult(run, samples, evidence, directory))
     return saved, run

@@ -24,7 +24,7 @@ from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner
 from kubedrill.scenario.output import narrator, repeat_command
 from kubedrill.scenario.running.run_record import PageWriter
-from kubedrill.system import dry_run, locks
+from kubedrill.system import dry_run, locks, paths
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.console import Console
 
@@ -92,8 +92,8 @@ def save_run(
         steps.append(Step(run.duration, "verify", text, kind))
         console.say(narrator.describe_verbosely(requirement))
     run = replace(run, steps=tuple(steps))
-    measured.keep(run)
     evidence_file.save(evidence, measured.directory)
+    measured.keep(run)
     return RehearsalResult(run, measured.samples, evidence, measured.directory)
 
 
@@ -103,7 +103,7 @@ def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) ->
     background = first.run.background
     for result in later:
         page = f"drill-{result.run.drill}.html"
-        shutil.copyfile(result.directory / "index.html", first.directory / page)
+        paths.copy_atomically(result.directory / "index.html", first.directory / page)
         pointer = f"its own report is beside this one: {page}"
         # This is not a drill, but the run of the ordinary events, which follows the run of a
         # release.
@@ -139,8 +139,6 @@ def finish_report(
         files = component.render_files(manifests.findings, manifests.inventory)
         component.write(result.directory / FIXES_DIRECTORY, SECRETS.in_data(files))
     result = write(replace(result, run=run), pages)
-    # Update the page that lists all runs.
-    pages.index(runner.runs())
     if out is None:
         return result
     _publish(result.directory, out)
@@ -181,17 +179,19 @@ def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
 
 
 def write(result: RehearsalResult, pages: PageWriter = report) -> RehearsalResult:
-    """Write all files of a report anew."""
-    run_files.save(result.run, result.directory)
-    evidence_file.save(result.evidence, result.directory)
-    pages.write(result.run, result.samples, result.directory)
-    summary = cells.markdown(SECRETS.in_data(result.run)).encode("utf-8", "replace")
-    (result.directory / "summary.md").write_bytes(summary)
+    """Write all files of a report anew, or none."""
+    contents = {
+        run_files.FILE: run_files.render(result.run),
+        evidence_file.FILE: evidence_file.render(result.evidence),
+        "summary.md": cells.markdown(SECRETS.in_data(result.run)),
+    }
+    with paths.staging(result.directory, contents):
+        pages.write(result.run, result.samples, result.directory)
     return result
 
 
 def _publish(source: Path, target: Path) -> None:
-    target.mkdir(exist_ok=True)
+    contents = {}
     for pattern in _PUBLISHED_PATTERNS:
         for file in source.glob(pattern):
             content = file.read_bytes()
@@ -199,6 +199,8 @@ def _publish(source: Path, target: Path) -> None:
                 advice = compose.READ_THE_LOGS.advice.encode()
                 content = content.replace(advice, FIND_THE_LOGS.encode())
                 content = publish.drop_link_to_previous(content)
-            (target / file.name).write_bytes(content)
-    if (source / FIXES_DIRECTORY).exists():
-        shutil.copytree(source / FIXES_DIRECTORY, target / FIXES_DIRECTORY, dirs_exist_ok=True)
+            contents[file.name] = content
+    with paths.staging(target, contents):
+        if (source / FIXES_DIRECTORY).exists():
+            with paths.replacing(target / FIXES_DIRECTORY) as unfinished:
+                shutil.copytree(source / FIXES_DIRECTORY, unfinished)

@@ -18,7 +18,7 @@ from kubedrill.judge.verdict import (
     judge,
     void_doubted,
 )
-from kubedrill.results import observed, run_files
+from kubedrill.results import history, observed, run_files
 from kubedrill.results.run import (
     ClusterEvent,
     DrillRecord,
@@ -33,20 +33,18 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.safeguards import probe_traces
 from kubedrill.scenario.sampling import docker_cores
-from kubedrill.system import live_line, version
+from kubedrill.system import live_line, paths, version
 
 # The drills' own probes whose requests go to a Service.
 _SERVICE_PROBES = ("service", "address", "pod-service", "pod-dns", "pod-api")
 
 
 class PageWriter(Protocol):
-    """Writes the pages of a run, and the index of all runs. The package `report` is one."""
+    """Writes the pages of a run. The package `report` is one."""
 
     def write(
         self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path, /
     ) -> object: ...
-
-    def index(self, runs: Path, /) -> object: ...
 
 
 def build(
@@ -138,12 +136,15 @@ def save(
     if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
         probe_traces.remove(directory / "logs")
-    run_files.save(final_run, directory)
     rejudge.save_load(lab.internal.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
-    pages.write(final_run, monitor.samples(), directory)
-    pages.index(directory.parent)
-    caretaker.record(final_run, cpu_usage)
+    # After an error, the drill is inconclusive. So no file may have a verdict unless all have.
+    with paths.staging(directory, {run_files.FILE: run_files.render(final_run)}):
+        pages.write(final_run, monitor.samples(), directory)
+    try:
+        caretaker.record(final_run, cpu_usage)
+    except OSError as error:  # the verdict is saved, and stands
+        caretaker.console.say(f"this run is missing from the trends: {history.file()}: {error}")
 
 
 def note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:

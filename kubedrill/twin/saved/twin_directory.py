@@ -15,7 +15,8 @@ from kubedrill.config.edits import Edits, UnreadParts
 from kubedrill.config.node_settings import Frozen, Taint, repels_pods
 from kubedrill.config.reach import Reach
 from kubedrill.config.value_types import Text
-from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.errors import InvalidSpec
+from kubedrill.system import paths, system_errors
 
 TWIN_FILE = "twin.yaml"
 KUBEADM_FILE = "kubeadm.yaml"
@@ -170,17 +171,14 @@ def require_unused(directory: Path) -> None:
 def write(directory: Path, texts: Mapping[str, str]) -> None:
     """Save a twin, given {file name: text}. No existing file is overwritten."""
     require_unused(directory)
+    # twin.yaml gets its name last, so that a killed save does not look like a twin.
+    names = sorted(texts, key=lambda name: name != TWIN_FILE)
     try:
-        directory.mkdir(parents=True, exist_ok=True)
-        # twin.yaml comes last, so that an interrupted save does not look like a twin.
-        for name in sorted(texts, key=lambda name: name == TWIN_FILE):
-            with (directory / name).open("x", encoding="utf-8") as file:
-                file.write(texts[name])
+        paths.write_directory(directory, {name: texts[name] for name in names})
     except OSError as error:
-        todo = ["give --save a directory that you may write to"]
-        raise KubedrillError(
-            f"cannot save the twin in {directory}", evidence=[str(error)], todo=todo
-        ) from error
+        message = f"cannot save the twin in {directory}"
+        todo = "give --save a directory that you may write to"
+        raise system_errors.explain_write_error(error, message, todo) from error
 
 
 def _read_text(file: Path) -> str:

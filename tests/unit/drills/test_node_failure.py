@@ -188,8 +188,8 @@ def test_the_recovery_is_limited_by_the_grace_period_and_the_summary_hides_no_fa
         "a worker died; the drill's Service recovered in 17.2 s, and its pods were replaced in 0 s"
     )
     assert (
-        lab.notes[-1]
-        == "the dead node's node port failed until the undo (184 of 322 requests to all nodes)"
+        lab.notes[-1] == "184 of 322 requests to the node ports of all nodes failed: "
+        "the dead node's until the undo, and the others' whenever they forwarded to its pods"
     )
 
 

@@ -66,9 +66,9 @@ def test_shards_of_two_machines_are_joined(
     assert status == 0
     assert "| patch | passed | passed |" in markdown
     assert "no earlier night" in markdown
-    lines = history.read_lines()
+    lines = list(history.read_lines())
     assert join(out) == (status, markdown)
-    assert history.read_lines() == lines
+    assert list(history.read_lines()) == lines
     assert (len(history.read_cells()), history.parse_history().passed_over) == (4, 0)
 
 

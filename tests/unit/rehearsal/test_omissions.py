@@ -162,9 +162,6 @@ def test_a_published_page_leads_nowhere_else(cluster: ScriptedCluster, tmp_path:
             link = '<a href="../earlier/index.html">'
             (folder / "index.html").write_text(f"{link}{compose.READ_THE_LOGS.advice}")
 
-        def index(self, _runs: Path) -> None:
-            pass
-
     prepare = cluster._prepare_site
 
     def with_pages(*arguments: Any, **flags: Any) -> Any:

@@ -280,10 +280,10 @@ class TestASavedRun:
         assert again.verdict == "failed"
         assert f"a read that saw '{ONE}' (api-read, 4.00 to 4.50 s)" in again.reason
 
-    def test_a_write_that_was_taken_out_is_noticed(self, folder: Path) -> None:
+    def test_fewer_operations_than_it_had_are_refused(self, folder: Path) -> None:
         linearizability.save([one for one in GOOD if one.after != ONE], folder)
-        _, again = rejudge(folder)
-        assert again.verdict == "failed"
+        with pytest.raises(KubedrillError, match=r"operations\.jsonl is cut off"):
+            rejudge(folder)
 
     def test_what_cannot_be_decided_is_inconclusive(
         self, folder: Path, monkeypatch: pytest.MonkeyPatch

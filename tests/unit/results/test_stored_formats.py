@@ -148,24 +148,26 @@ def test_a_run_is_judged_alike(stored: Path) -> None:
 
 
 def test_the_history(stored: Path) -> None:
-    first_line = json.loads(history.read_lines()[0])
+    first_line = json.loads(list(history.read_lines())[0])
     (run,), passed_over = history.parse_history()
     assert (run.figures, run.judged, passed_over) == (
         first_line["figures"],
         first_line["judged"],
         0,
     )
-    assert [history.format_cell(cell) for cell in history.read_cells()] == history.read_lines()[1:]
+    assert [history.format_cell(cell) for cell in history.read_cells()] == list(
+        history.read_lines()
+    )[1:]
 
 
 def test_a_night(stored: Path) -> None:
-    lines = history.read_lines()
+    lines = list(history.read_lines())
     assert not nights.find_parts(stored / "night").unreadable
     assert (
         matrix_night.join(Console(), stored / "night") == read_json(stored / "seen.json")["night"]
     )
     assert "FAILED: 1 failed, 3 passed" in (stored / "night" / "summary.md").read_text()
-    assert history.read_lines() == lines
+    assert list(history.read_lines()) == lines
 
 
 @pytest.mark.usefixtures("stored")

@@ -29,7 +29,9 @@ from kubedrill.report import changes
 from kubedrill.results import history, run_files
 from kubedrill.results.run import Requirement
 from kubedrill.scenario import Scenario, discovery, rejudge, runner, workload
+from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
+from kubedrill.system import paths
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
@@ -144,7 +146,6 @@ class TestVerdicts:
             "look",
             "fetch",
             "page of 1 probes",
-            "index of all",
             "clear",
         ]
         assert run_files.load(folder) == done
@@ -166,6 +167,26 @@ class TestVerdicts:
         with pytest.raises(OSError, match="No space"):
             world.run(good)
         assert world.did[-1] == "clear"
+        # The drill is inconclusive, so no report may say that it has passed.
+        assert not list(paths.state().glob("runs/*/*report.json*"))
+
+    def test_a_verdict_stands_if_only_the_history_has_no_room(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        def full(*_: object) -> None:
+            raise OSError(errno.ENOSPC, "No space left on device")
+
+        monkeypatch.setattr(Caretaker, "record", full)
+        done, folder = world.run(good)
+        assert done.verdict == run_files.load(folder).verdict == "passed"
+        assert "missing from the trends" in (folder / "log.txt").read_text()
+
+    @pytest.mark.parametrize("name", ["load.json", "observed.json"])
+    def test_it_is_not_judged_again_without_one_of_its_files(self, world: World, name: str) -> None:
+        _, folder = world.run(good)
+        (folder / name).unlink()
+        with pytest.raises(KubedrillError, match=name):
+            rejudge.rejudge(folder)
 
     def test_each_entry_of_a_nightly_file_has_its_own_series(self, world: World) -> None:
         drill = Scenario("a-drill", "A title.", "", good)
@@ -208,7 +229,6 @@ class TestVerdicts:
             "fetch",
             "logs",
             *world.did[-3:-2],
-            "index of all",
             "clear",
         ]
         assert world.did[-3].startswith("page of")

@@ -123,12 +123,12 @@ def test_a_full_disk_leaves_a_file_as_it_was(
     file = tmp_path / "new" / "record.json"
     paths.write_atomically(file, "before")
 
-    def full(half: Path, text: str) -> int:
+    def full(half: Path, content: bytes) -> int:
         half.touch()
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(Path, "write_text", full)
-    with pytest.raises(OSError, match="No space"):
+    monkeypatch.setattr(Path, "write_bytes", full)
+    with pytest.raises(OSError, match=r"No space.*/new/record\.json"):
         paths.write_atomically(file, "after")
     assert file.read_text() == "before"
     assert list(file.parent.iterdir()) == [file]
