@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from kubedrill.judge import limits, outages
 from kubedrill.judge import requirements as rules
@@ -23,6 +24,7 @@ from kubedrill.results.run import (
     Restored,
     Run,
     Sample,
+    Window,
 )
 
 
@@ -43,6 +45,10 @@ class SavedEvidence:
     check_writes: Callable[[Restored | None], WritesCheck]
     check_order: Callable[[Restored | None], Judgement]
 
+    @cached_property
+    def _api_stalls(self) -> Sequence[Window]:
+        return limits.list_api_stalls(self.samples, self.load)
+
     def judge_again(self, old: Requirement) -> Requirement:
         """Judge a saved requirement again.
 
@@ -62,7 +68,7 @@ class SavedEvidence:
             first_fault=self.first_fault,
             load=self.load,
             explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],
-            api_stalls=limits.list_api_stalls(self.samples, self.load),
+            api_stalls=self._api_stalls,
         )
         limit = rules.read_limit(old)
         when = old.rule.get("when", "")

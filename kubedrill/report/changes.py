@@ -156,8 +156,8 @@ def series(records: Iterable[Record]) -> list[Series]:
     for record in records:
         if record.verdict == "inconclusive":
             continue
+        minor = minor_of(record.kubernetes)
         for name, value in record.trend_figures.items():
-            minor = minor_of(record.kubernetes)
             key = Key(record.machine, record.name, record.cluster, name, minor)
             point = Point(record.at, value, record.verdict, record.kubernetes, record.stolen)
             series_by_key.setdefault(key, Series(key)).points.append(point)

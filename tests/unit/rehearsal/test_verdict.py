@@ -195,13 +195,16 @@ class TestAgain:
         )
 
     def test_a_run_that_did_not_start_needs_no_samples(self, directory: Path) -> None:
-        self.save(directory, requests(), evidence_of([CART], ending=Ending("it does not start")))
+        self.save(directory, [], evidence_of([CART], ending=Ending("it does not start")))
         next(directory.glob("samples/*")).unlink()
         assert again.judge_again(directory)[1].reason == "it does not start"
 
     @pytest.mark.parametrize(
         ("broken", "words"),
-        [("rehearsal.json", "rehearsal.json is not readable"), ("samples/*", "shop/cart are")],
+        [
+            ("rehearsal.json", "rehearsal.json is not readable"),
+            ("samples/*", "own-shop-cart-80.jsonl"),
+        ],
     )
     def test_a_damaged_run_is_left_as_it_is(self, directory: Path, broken: str, words: str) -> None:
         self.save(directory, OUTAGE, evidence_of([CART], DRAIN))

@@ -197,6 +197,7 @@ class TestRule:
             "all of it",
             True,
             {"kind": "linearizable"},
+            found={"operations": 7},
         )
         assert requirements.describe_undecided([one]) == []
 

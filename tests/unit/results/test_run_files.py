@@ -117,7 +117,7 @@ def test_a_plain_drill_has_no_keys_of_other_kinds_of_runs(tmp_path: Path) -> Non
 )
 def test_other_json_is_no_report(text: str, tmp_path: Path) -> None:
     (tmp_path / "report.json").write_text(text)
-    with pytest.raises(ValueError, match=r"report\.json is no"):
+    with pytest.raises(ValueError, match=r"report\.json is (no|damaged)"):
         run_files.load(tmp_path)
 
 

@@ -101,7 +101,9 @@ def test_a_checkpoint(stored: Path) -> None:
 def test_a_run(stored: Path, name: str) -> None:
     directory = stored / "runs" / name
     old = read_json(directory / "report.json")
-    run, samples = rejudge.read(directory)
+    run = run_files.load(directory)
+    # Only one of these runs is stored with its samples.
+    samples = rejudge.read(directory)[1] if (directory / "samples").exists() else {}
     assert run.verdict == read_json(stored / "seen.json")["runs"][name]
     assert run.verdict.upper() in report.render(run, samples).upper()
 
@@ -148,7 +150,7 @@ def test_a_run_is_judged_alike(stored: Path) -> None:
 
 
 def test_the_history(stored: Path) -> None:
-    first_line = json.loads(list(history.read_lines())[0])
+    first_line = json.loads(next(history.read_lines()))
     (run,), passed_over = history.parse_history()
     assert (run.figures, run.judged, passed_over) == (
         first_line["figures"],
@@ -211,7 +213,7 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
         run_files.load,
         read_baseline,
         evidence.load,
-        lambda directory: practice.read_state(directory / "report.json"),
+        lambda directory: practice.read_state(directory / "report.json", dict),
         lambda _: Entry.from_json(NEWER),
         lambda _: record.read({"format": "99"}, "lab"),
         lambda _: vm_spec.from_json(NEWER, "lab"),

@@ -224,7 +224,7 @@ class TestVerdicts:
         assert (done.verdict, done.reason[: len(reason)]) == (judged, reason)
         assert run_files.load(folder) == done
         assert (folder / "logs").is_dir()
-        assert world.did[-6:] == [
+        assert world.did[-5:] == [
             "look",
             "fetch",
             "logs",
@@ -389,6 +389,8 @@ def test_a_run_that_slept_has_no_verdict(world: World, body: Callable[[Lab], Non
     assert done.reason.startswith(
         "the host stays awake: it slept for 10.0 s, until 10 s after the start"
     )
+    samples = run_world.SAMPLES * done.figures[0].samples
+    run_files.write_samples(samples[: done.figures[0].samples], folder, done.lanes[0].name)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
 

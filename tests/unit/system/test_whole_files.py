@@ -81,7 +81,7 @@ def test_output_to_a_full_disk_is_an_error() -> None:
 def test_a_log_is_masked_across_its_pieces(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(logs, "_PIECE_BYTES", 7)
     monkeypatch.setattr(logs, "_OVERLAP_BYTES", 60)
-    SECRETS.add("Zq7rT2\nxK9mW4\nvB3nP8")
+    SECRETS.add(["Zq7rT2\nxK9mW4\nvB3nP8"])
     text = "a line\nZq7rT2\nxK9mW4\nvB3nP8\n" * 20
     file = tmp_path / "logs" / "pod.log"
     paths.write_atomically(file, text)
