@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from itertools import cycle, islice
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -18,6 +19,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.node.processes import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot
+from kubedrill.results import run_files
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Run, Sample
 from kubedrill.scenario import Scenario, runner, workload
 from kubedrill.scenario.caretaker import Caretaker
@@ -108,6 +110,11 @@ class World:
 
     def write(self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> None:
         self.did.append(f"page of {len(samples)} probes")
+
+
+def store_samples(folder: Path) -> None:
+    """Write as many samples as the figures have, without which no run is judged again."""
+    run_files.write_samples(islice(cycle(SAMPLES), FIGURES.samples), folder, LANE.name)
 
 
 class FakeMonitor:

@@ -44,6 +44,7 @@ _READ_ERRORS = (
     LookupError,
     TypeError,
     AttributeError,
+    RecursionError,
 )
 # The magic number of zstd, and {magic number: suffix of a layer's media type}.
 _ZSTD = b"\x28\xb5\x2f\xfd"

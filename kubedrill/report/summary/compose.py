@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace
@@ -25,6 +26,7 @@ from kubedrill.report.summary.model import EarlierRun, Grid, NextStep, RunSummar
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import blocked
 from kubedrill.results.run import Requirement, Run
+from kubedrill.system import formats
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
 READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
@@ -43,9 +45,12 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
     earlier = None
     previous = context.previous
     if previous:
-        earlier = EarlierRun(previous.verdict, _describe_start(previous), run.invocation.previous)
-        groups = before.add_to_groups(groups, limit_table.list_all_rows(previous))
-        grids = before.add_to_grids(grids, _list_grids(previous))
+        with contextlib.suppress(*formats.DAMAGE):  # another run's damage must not cost this report
+            started = _describe_start(previous)
+            earlier_grids = _list_grids(previous)
+            groups = before.add_to_groups(groups, limit_table.list_all_rows(previous))
+            grids = before.add_to_grids(grids, earlier_grids)
+            earlier = EarlierRun(previous.verdict, started, run.invocation.previous)
 
     sentence, diagnosis = _explain_verdict(run, context)
     all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]

@@ -10,6 +10,7 @@ from pathlib import Path
 from kubedrill.results import observed, run_files
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import Run, Sample
+from kubedrill.system import formats
 
 # Only the newest runs of a drill are searched for the same command.
 _MAX_RUNS_TO_SEARCH = 30
@@ -45,11 +46,11 @@ def find_previous(run: Run, directory: Path) -> str:
     others = [other for other in directory.parent.iterdir() if other.name.endswith(f"-{run.drill}")]
     earlier = sorted((other for other in others if other.name < directory.name), reverse=True)
     for other in earlier[:_MAX_RUNS_TO_SEARCH]:
-        candidate = _load(other)
-        if candidate is None or _drop_program(candidate.invocation.command) != arguments:
-            continue
-        if _has_same_services(candidate, run):
-            return other.name
+        with contextlib.suppress(OSError, *formats.DAMAGE):
+            candidate = run_files.load(other)
+            has_same_command = _drop_program(candidate.invocation.command) == arguments
+            if has_same_command and _has_same_services(candidate, run):
+                return other.name
     return ""
 
 

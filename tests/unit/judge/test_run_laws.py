@@ -69,6 +69,7 @@ def test_an_unmet_expectation_is_told_once_when_it_is_judged_again(
             expect_in_vain(lab)
 
     run, directory = world.run(body)
+    run_world.store_samples(directory)
     _, again = rejudge.rejudge(directory)
     assert (again.verdict, again.reason) == ("failed", run.ended)
     assert sentences.list_details(again) == []

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import gzip
+import hashlib
+import io
 import json
 import random
 import shutil
 from collections.abc import Callable, Iterator
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -19,9 +22,14 @@ from kubedrill.clusters import fault_journals
 from kubedrill.course import exam, practice
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.images.formats import archives
+from kubedrill.images.saved import saved_build
+from kubedrill.providers.files import tar_of
 from kubedrill.rehearsal.plan.given_limits import read_baseline
 from kubedrill.report import trends
+from kubedrill.report.summary import compose, stored
 from kubedrill.results import history, live, nights, run_directories, run_files
+from kubedrill.results.run import RunInvocation
 from kubedrill.scenario import rejudge
 from kubedrill.system import formats, paths, shell
 from kubedrill.system.locks import Owner
@@ -76,6 +84,19 @@ def copy_run() -> Path:
 def store_report() -> Case:
     directory = copy_run()
     return directory / run_files.FILE, lambda: report.index(directory.parent)
+
+
+def store_previous_run() -> Case:
+    directory = copy_run()
+    run = replace(run_files.load(directory), invocation=RunInvocation(command="kubedrill measure"))
+    later = directory.with_name("20270101-120000-ha-failover")
+
+    def summarize() -> object:
+        invocation = replace(run.invocation, previous=stored.find_previous(run, later))
+        linked = replace(run, invocation=invocation)
+        return compose.summarize(linked, stored.read(linked, later))
+
+    return run_files.save(run, directory), summarize
 
 
 def store_baseline() -> Case:
@@ -137,6 +158,7 @@ def store_exam() -> Case:
     "store",
     [
         store_report,
+        store_previous_run,
         store_baseline,
         store_history,
         store_part,
@@ -191,3 +213,24 @@ def test_an_overlong_line_costs_the_history_no_other_line() -> None:
     file.write_bytes(bytes(3 * formats.MAX_LINE_BYTES) + b"\n" + file.read_bytes())
     records, skipped_count = history.parse_history()
     assert (len(records), skipped_count) == (3, 1)
+
+
+@pytest.mark.parametrize(
+    "content", [b"[" * 100_000, b'{"format": Infinity}', b"[{}]", b""], ids=len
+)
+def test_a_damaged_archive_is_refused(content: bytes, tmp_path: Path) -> None:
+    sums = f"{hashlib.sha256(content).hexdigest()}  {saved_build.DESCRIPTION}\n".encode()
+    members = {
+        f"{saved_build.DIRECTORY}/{saved_build.SUMS}": (sums, 0o644),
+        f"{saved_build.DIRECTORY}/{saved_build.DESCRIPTION}": (content, 0o644),
+        "manifest.json": (content, 0o644),
+    }
+    chance = random.Random(139)
+    archive = tmp_path / "image.tar"
+    for whole in (tar_of(members), gzip.compress(tar_of(members))):
+        for size in (len(whole), *chance.sample(range(len(whole)), 10)):
+            archive.write_bytes(whole[:size])
+            with pytest.raises(KubedrillError):
+                archives.convert_with_digests(archive, tmp_path / "copy.tar", "linux/amd64")
+            with pytest.raises(KubedrillError):
+                saved_build.read(io.BytesIO(whole[:size]), tmp_path, "build.tar")

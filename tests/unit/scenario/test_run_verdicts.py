@@ -228,10 +228,10 @@ class TestVerdicts:
             "look",
             "fetch",
             "logs",
-            *world.did[-3:-2],
+            world.did[-2],
             "clear",
         ]
-        assert world.did[-3].startswith("page of")
+        assert world.did[-2].startswith("page of")
         assert not world.stopped
         assert Journal.of("lab").is_empty()
 
@@ -389,8 +389,7 @@ def test_a_run_that_slept_has_no_verdict(world: World, body: Callable[[Lab], Non
     assert done.reason.startswith(
         "the host stays awake: it slept for 10.0 s, until 10 s after the start"
     )
-    samples = run_world.SAMPLES * done.figures[0].samples
-    run_files.write_samples(samples[: done.figures[0].samples], folder, done.lanes[0].name)
+    run_world.store_samples(folder)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
 
