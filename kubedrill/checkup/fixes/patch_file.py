@@ -68,7 +68,7 @@ def write(file: Path, content: str) -> Path | None:
     try:
         writable.require_file(file)
         dry_run.stop_before_change()
-        if file.exists() and not file.is_file():  # a terminal or a pipe, such as /dev/stdout
+        if file.exists() and not file.resolve().is_file():  # such as /dev/stdout, or a pipe
             file.write_text(content, encoding="utf-8")
             return None
         with paths.replacing(file.resolve(), mode=0o600) as unfinished:
