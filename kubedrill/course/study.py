@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Mapping
+import shlex
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
+
+from pydantic import FiniteFloat, TypeAdapter
 
 from kubedrill.clusters import fault_journals
 from kubedrill.course.catalogue import CourseLab
+from kubedrill.errors import KubedrillError
 from kubedrill.system import formats, paths
+
+_State = TypeVar("_State")
 
 # The names of the labs, with a paragraph for each level. Each level begins with labs that kubectl
 # alone solves, followed by labs about nodes, and then about the control plane.
@@ -82,14 +88,25 @@ class LabProgress:
 def load_progress(cluster: str) -> LabProgress | None:
     """Return the progress in the lab that is open in a cluster; None if no lab is open."""
     file = fault_journals.lab_file(cluster)
-    return LabProgress(**read_state(file)) if file.exists() else None
+    return read_state(file, LabProgress) if file.exists() else None
 
 
-def read_state(file: Path) -> dict[str, Any]:
+def read_state(
+    file: Path, kind: type[_State], migrate: Callable[[dict[str, Any]], object] = dict
+) -> _State:
     """Return the content of one of the course's files."""
-    content: dict[str, Any] = json.loads(file.read_text())
-    formats.pop_number(content, str(file))
-    return content
+    try:
+        content = formats.read_json(file)
+        formats.pop_number(content, str(file))
+        return TypeAdapter(kind).validate_python(migrate(content))
+    except formats.NewerFormat:
+        raise
+    except (*formats.DAMAGE, StopIteration) as error:
+        raise KubedrillError(
+            f"your progress in the course cannot be read: {file}",
+            evidence=str(error).splitlines()[:3],
+            todo=[f"set it aside: {shlex.join(['mv', str(file), f'{file}.broken'])}"],
+        ) from error
 
 
 def save_progress(cluster: str, progress: LabProgress) -> None:
@@ -99,7 +116,7 @@ def save_progress(cluster: str, progress: LabProgress) -> None:
 def load_best_times() -> Mapping[str, float]:
     """Return the labs that this user has solved, each with the seconds of the fastest repair."""
     file = _solved_labs_file()
-    return read_state(file) if file.exists() else {}
+    return read_state(file, dict[str, FiniteFloat]) if file.exists() else {}
 
 
 def record_solved(progress: LabProgress) -> None:
