@@ -13,10 +13,10 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import MAX_NAME, ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.host import kubectl
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiForbidden, Kube
 from kubedrill.providers.base import Role, State
 from kubedrill.remote.login import Login
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 
 # Seconds that a foreign API may take to respond.
 _API_SECONDS = 10
@@ -97,8 +97,8 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
     login.begin()
     versions = json.loads(login.kubectl("version", "--output=json").stdout)
     try:
-        snapshots = Kube(login.kubeconfig, timeout=_API_SECONDS).nodes()
-    except ApiUnavailable:
+        snapshots = Kube(login.kubeconfig, timeout=_API_SECONDS, is_shared=True).nodes()
+    except ApiForbidden:
         snapshots = ()
     nodes = [
         ForeignNode(node.name, "control-plane" if node.control_plane else "worker", node.address)
@@ -147,7 +147,7 @@ def recall(name: str) -> tuple[Login, str, str] | None:
     if not file.exists():
         return None
     try:
-        entry = json.loads(file.read_text())
+        entry = formats.read_json(file)
         context = entry["context"]
         kubeconfigs = entry["files"]
         image = entry["image"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
@@ -134,7 +135,8 @@ class _Reader:
         if kustomization and not _holds_fixes(kustomization.parent):
             self.visited.add(os.path.realpath(kustomization.parent))
             data = rendering.render_kustomization(kustomization).encode()
-            self.add_data(f"kubectl kustomize {kustomization.parent}", data, str(kustomization))
+            command = shlex.join(["kubectl", "kustomize", str(kustomization.parent)])
+            self.add_data(command, data, str(kustomization))
         else:
             for file in self._find_files(path):
                 self.add_data(_describe_path(file), _read_bytes(file))

@@ -8,12 +8,14 @@ from __future__ import annotations
 import json
 import random
 import re
+import shlex
 import time
 
-from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, print_lines
+from kubedrill.cli.commands.course import parse_task_number, prepare_cluster
+from kubedrill.cli.commands.course_pages import print_lines
 from kubedrill.cli.commands.operations import lock_cluster
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import exam, exam_pages, practice, recovery, syllabus
+from kubedrill.course import exam, exam_pages, practice, recovery, study, syllabus
 from kubedrill.course.exam import Exam
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
@@ -112,7 +114,7 @@ def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
 
 def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
     seed = seed or str(random.randrange(1000, 10000))
-    flags = f"--exam --seed {seed}"
+    flags = f"--exam --seed {shlex.quote(seed)}"
     if form:
         flags += f" --form {form}"
     form = form or exam.FORM_AT_ONCE
@@ -147,7 +149,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
     language = syllabus.choose_language(language)
     with lock_cluster(console, name) as (_, exam_cluster):
         open_exam = _read_exam(name)
-        progress = practice.load_progress(name)
+        progress = study.load_progress(name)
         is_last_task_open = _is_task_open(name, open_exam, len(open_exam.labs))
         if as_json and not (open_exam.has_ended or is_last_task_open):
             todo = [
@@ -198,7 +200,7 @@ def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam)
 
 def _count_elapsed_seconds(name: str) -> float:
     """Return the seconds since the open tasks were shown first."""
-    progress = practice.load_progress(name)
+    progress = study.load_progress(name)
     if progress is None or not progress.is_clock_running:
         return 0
     return time.time() - progress.since
@@ -209,7 +211,7 @@ def _is_task_open(name: str, open_exam: Exam, number: int) -> bool:
 
 
 def _is_between_tasks(name: str) -> bool:
-    progress = practice.load_progress(name)
+    progress = study.load_progress(name)
     return progress is not None and not progress.is_clock_running
 
 

@@ -3,6 +3,10 @@
 The input may come from docker, podman, buildah, skopeo or ko. There are two formats, and some
 archives are in both. `docker save` lists its images in manifest.json. OCI lists them in index.json,
 and may have several platforms.
+
+`ctr images import` (2.1) cannot replace this: it reads no compressed archive and no directory, and
+layers can be shared only from the converted form (plain_layers.py has what that saves). Where they
+cannot, the conversion costs 0.8 s for 230 MB.
 """
 
 from __future__ import annotations
@@ -44,6 +48,7 @@ _READ_ERRORS = (
     LookupError,
     TypeError,
     AttributeError,
+    RecursionError,
 )
 # The magic number of zstd, and {magic number: suffix of a layer's media type}.
 _ZSTD = b"\x28\xb5\x2f\xfd"
@@ -416,7 +421,7 @@ def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
         if start.startswith(_ZSTD) and "zst" not in tarfile.TarFile.OPEN_METH:  # Python 3.14 has it
             return InvalidSpec(
                 f"{source} is compressed with zstd, which this Python cannot read",
-                todo=[f"unpack it first: zstd -d {source}"],
+                todo=[f"unpack it first: zstd -d {shlex.quote(str(source))}"],
             )
     advice = SAVE.replace("docker", engine.program())
     return InvalidSpec(f"{source} is not an image archive", evidence=[why], todo=[advice])

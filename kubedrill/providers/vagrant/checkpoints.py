@@ -9,6 +9,7 @@ The hypervisor's own snapshots are not used, because they would be lost with the
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import time
 from dataclasses import asdict, dataclass
@@ -19,6 +20,7 @@ from kubedrill.host import facts
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.spec import Vm, VmCluster, from_json
+from kubedrill.system import paths
 from kubedrill.terminal.hints import name_flag
 
 _PREFIX = "checkpoint-"
@@ -105,9 +107,7 @@ class CheckpointFiles:
             "taken": time.time(),
             "mebibytes": facts.mebibytes(self.directory),
         }
-        temporary = self.directory / "index"
-        temporary.write_text(json.dumps(index))
-        temporary.replace(self.index)
+        paths.write_atomically(self.index, json.dumps(index))
 
     def require_restorable(self) -> None:
         """Raise if the checkpoint is missing, or if a file that its VMs need is missing.
@@ -120,7 +120,7 @@ class CheckpointFiles:
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
-                todo=[f"create it: kubedrill checkpoint {self.name} --name {cluster}"],
+                todo=[f"create it: kubedrill checkpoint {shlex.quote(self.name)} --name {cluster}"],
             )
         needed = set()
         for vm in self.cluster().vms:
@@ -167,4 +167,4 @@ def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:
     name = f"{vm.name}.known"
     (target / name).unlink(missing_ok=True)
     if (source / name).exists():
-        shutil.copy(source / name, target / name)
+        paths.copy_atomically(source / name, target / name)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import shlex
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -93,11 +94,15 @@ def _read_source(context: str, environment: Environment) -> SourceSurvey:
         raise NotFound(error.what, evidence=error.evidence, todo=todo) from None
     login.begin()
     try:
-        api = environment.api_client(login.kubeconfig, timeout=survey.KUBELET_SECONDS)
+        timeout = survey.KUBELET_SECONDS
+        api = environment.api_client(login.kubeconfig, timeout=timeout, is_shared=True)
         return survey.read(api, context)
     except ApiUnavailable as error:
         raise KubedrillError(
             f"cannot read the cluster {context}; nothing was created",
             evidence=[error.what, *error.evidence],
-            todo=[f"see whether kubectl reaches it: kubectl --context {context} get nodes"],
+            todo=[
+                "see whether kubectl reaches it: "
+                f"kubectl --context {shlex.quote(context)} get nodes"
+            ],
         ) from error

@@ -14,13 +14,16 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from bash_streams import frame
 
 from kubedrill.errors import KubedrillError
+from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker.commands import attached
 from kubedrill.providers.docker.commands.attached import OutputLost, Relay
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.signals
@@ -65,12 +68,14 @@ class Engine:
             head = b""
             while not head.endswith(b"\r\n\r\n"):
                 head += client.recv(1)
-            size = int(re.findall(rb"Content-Length: (\d+)", head)[0])
+            size = sum(map(int, re.findall(rb"Content-Length: (\d+)", head)))
             body = b""
             while len(body) < size:
                 body += client.recv(size - len(body))
             asked = json.loads(body or b"{}")
-            match head.split()[1].decode().split("/")[1:]:
+            match head.split()[1].decode().removeprefix("/v1.41").split("/")[1:]:
+                case ["version"]:
+                    client.sendall(b'HTTP/1.0 200 OK\r\n\r\n{"ApiVersion": "1.41"}')
                 case ["containers", "node", "exec"]:
                     self.made.append(asked)
                     if len(self.made) == 2:  # it sends a signal to the first one
@@ -91,11 +96,12 @@ class Engine:
 
 
 @pytest.fixture
-def engine(tmp_path: Path) -> Iterator[Callable[..., Engine]]:
+def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., Engine]]:
     made: list[Engine] = []
 
     def make(command: Command, status: int | None = 0) -> Engine:
         made.append(Engine(tmp_path, command, status))
+        monkeypatch.setenv("DOCKER_HOST", f"unix://{made[-1].path}")
         return made[-1]
 
     yield make
@@ -113,7 +119,8 @@ def source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def run(engine: Engine, container: str = "node") -> int:
-    return attached.run(engine.path, container, ["cat"], {"HOME": "/root"}, terminal=False)
+    assert docker_socket.local_socket() == engine.path
+    return attached.run(Docker(), container, ["cat"], {"HOME": "/root"}, terminal=False)
 
 
 def test_bytes_and_status_pass_unchanged(
@@ -183,6 +190,22 @@ def test_a_signal_reaches_the_command_which_ends_as_it_likes(
     assert run(there) == 5
     assert there.made[1]["Cmd"][-1] == number.name.removeprefix("SIG")  # type: ignore[index]
     assert signal.getsignal(number) == before
+
+
+def test_the_last_size_of_the_terminal_arrives_last() -> None:
+    """The window changes again while a size is on its way, as when the user drags it."""
+    sizes, sent = [80, 120], []
+
+    def resize() -> None:
+        size = sizes.pop(0)
+        if sizes:
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGWINCH)
+        sent.append(size)
+
+    with attached._forwarding_signals(Mock(), Mock(), resize):
+        signal.raise_signal(signal.SIGWINCH)
+        until(lambda: len(sent), lambda count: count == 2, within=10, every=0.01, what="")
+    assert sent == [80, 120]
 
 
 class TestRelay:

@@ -17,7 +17,7 @@ from kubedrill import report
 from kubedrill.cli.commands import matrix_night
 from kubedrill.config.parts import fingerprint
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import exam, practice
+from kubedrill.course import exam, study
 from kubedrill.faults.undo import older_entries
 from kubedrill.faults.undo.journal import Entry
 from kubedrill.loading.spec_loader import load
@@ -101,7 +101,9 @@ def test_a_checkpoint(stored: Path) -> None:
 def test_a_run(stored: Path, name: str) -> None:
     directory = stored / "runs" / name
     old = read_json(directory / "report.json")
-    run, samples = rejudge.read(directory)
+    run = run_files.load(directory)
+    # Only one of these runs is stored with its samples.
+    samples = rejudge.read(directory)[1] if (directory / "samples").exists() else {}
     assert run.verdict == read_json(stored / "seen.json")["runs"][name]
     assert run.verdict.upper() in report.render(run, samples).upper()
 
@@ -148,33 +150,35 @@ def test_a_run_is_judged_alike(stored: Path) -> None:
 
 
 def test_the_history(stored: Path) -> None:
-    first_line = json.loads(history.read_lines()[0])
+    first_line = json.loads(next(history.read_lines()))
     (run,), passed_over = history.parse_history()
     assert (run.figures, run.judged, passed_over) == (
         first_line["figures"],
         first_line["judged"],
         0,
     )
-    assert [history.format_cell(cell) for cell in history.read_cells()] == history.read_lines()[1:]
+    assert [history.format_cell(cell) for cell in history.read_cells()] == list(
+        history.read_lines()
+    )[1:]
 
 
 def test_a_night(stored: Path) -> None:
-    lines = history.read_lines()
+    lines = list(history.read_lines())
     assert not nights.find_parts(stored / "night").unreadable
     assert (
         matrix_night.join(Console(), stored / "night") == read_json(stored / "seen.json")["night"]
     )
     assert "FAILED: 1 failed, 3 passed" in (stored / "night" / "summary.md").read_text()
-    assert history.read_lines() == lines
+    assert list(history.read_lines()) == lines
 
 
 @pytest.mark.usefixtures("stored")
 def test_the_progress_in_the_course() -> None:
-    assert practice.load_progress("lab") == practice.LabProgress("exam", 100.0, hints=1)
+    assert study.load_progress("lab") == study.LabProgress("exam", 100.0, hints=1)
     assert exam.load_open_exam("lab") == exam.Exam(
         "1", ["log-lines", "logs-fail"], {}, "repairs", []
     )
-    assert practice.load_best_times() == {"no-room": 60}
+    assert study.load_best_times() == {"no-room": 60}
 
 
 def test_only_a_journal_entry_of_format_1_is_migrated() -> None:
@@ -209,7 +213,7 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
         run_files.load,
         read_baseline,
         evidence.load,
-        lambda directory: practice.read_state(directory / "report.json"),
+        lambda directory: study.read_state(directory / "report.json", dict),
         lambda _: Entry.from_json(NEWER),
         lambda _: record.read({"format": "99"}, "lab"),
         lambda _: vm_spec.from_json(NEWER, "lab"),
