@@ -24,7 +24,7 @@ from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE, unique_tai
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.network import API_PORT, Addresses, etcd_client, to_yaml
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget
+from kubedrill.system.documents.limits import Allowance
 
 INIT_CONFIG = "/etc/kubernetes/kubeadm-init.yaml"
 JOIN_CONFIG = "/etc/kubernetes/kubeadm-join.yaml"
@@ -450,7 +450,7 @@ def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
     """
     fields = {}
     for name, value in spec.extra_args.get(component, {}).items():
-        fields[name] = loading.load(value, Budget(name)) if isinstance(value, str) else value
+        fields[name] = loading.load(value, Allowance(name)) if isinstance(value, str) else value
     return fields
 
 

@@ -87,12 +87,12 @@ def build_refusal(problem: str, *todo: str) -> ParseError:
 def _configures_invoke(file: Path) -> bool:
     """Return whether a file is a configuration of Invoke, and not, say, of a cluster."""
     from kubedrill.system.documents import loading, reading
-    from kubedrill.system.documents.limits import Budget, Unreadable
+    from kubedrill.system.documents.limits import Allowance, Unreadable
 
     if file.suffix not in (".yaml", ".yml", ".json"):
         return file.suffix == ".py" and file.is_file()
     try:
-        settings = loading.load(reading.read_text(file), Budget(str(file))) or {}
+        settings = loading.load(reading.read_text(file), Allowance(str(file))) or {}
     except (OSError, Unreadable):
         return False
     return isinstance(settings, dict) and settings.keys() <= Config.global_defaults().keys()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 from types import ModuleType
 from typing import TYPE_CHECKING
@@ -62,6 +63,13 @@ def _print_completion_script(shell: str) -> None:
 
 
 def main() -> None:
+    try:
+        _run_command()
+    except KeyboardInterrupt:  # during the imports, before a command handles it
+        sys.exit(128 + signal.SIGINT)
+
+
+def _run_command() -> None:
     # Run a plain `status` without Invoke: scripts poll it, and Invoke would take a quarter of its
     # CPU time.
     if sys.argv[1:] in (["status"], ["status", "--json"]):

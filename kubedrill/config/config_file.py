@@ -16,7 +16,7 @@ import yaml
 from kubedrill.config import file_kinds
 from kubedrill.errors import InvalidSpec
 from kubedrill.system.documents import loading, reading, yaml_errors
-from kubedrill.system.documents.limits import Budget, Malformed, shorten_problems
+from kubedrill.system.documents.limits import Allowance, Malformed, shorten_problems
 from kubedrill.system.paths import expand_home
 
 # Unicode spaces that word processors, web pages and Chinese keyboards insert. YAML does not treat
@@ -68,7 +68,7 @@ class ConfigFile:
         self.is_kubeadms = is_kubeadms
         self._root = root
         # For the YAML that is embedded in the file's values.
-        self.budget = Budget(name)
+        self.allowance = Allowance(name)
         self._children: dict[yaml.Node | None, dict[object, tuple[int, yaml.Node]]] = {}
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
         # If this file is a part of a saved twin: the names of that twin's own files.
@@ -230,7 +230,7 @@ def _parse(name: str, text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None
     """Return the tree of a YAML text, which knows the lines, and its content."""
     text = _SPACING.sub(_blank_unless_quoted, text)
     loader = loading.SettingsLoader if is_kubeadms else loading.TextLoader
-    documents = loading.compose(text, Budget(name), loader)
+    documents = loading.compose(text, Allowance(name), loader)
     root = _join_by_kind(documents, name) if is_kubeadms else loading.select_only(documents, name)
     content = None if root is None else loading.construct(root, name, loader)
     return root, content
@@ -239,7 +239,7 @@ def _parse(name: str, text: str, *, is_kubeadms: bool) -> tuple[yaml.Node | None
 def _join_by_kind(documents: Iterable[yaml.Node], name: str) -> yaml.MappingNode:
     """Return one mapping with each document of kubeadm's under its kind."""
     pairs = []
-    for document in _unpack_config_maps(documents, Budget(name)):
+    for document in _unpack_config_maps(documents, Allowance(name)):
         kinds = [value for key, _, value in _list_children(document) if key == "kind"]
         if not kinds:
             raise Malformed(name, document.start_mark.line + 1, "this document has no kind")
@@ -247,20 +247,22 @@ def _join_by_kind(documents: Iterable[yaml.Node], name: str) -> yaml.MappingNode
     return yaml.MappingNode("tag:yaml.org,2002:map", pairs)
 
 
-def _unpack_config_maps(documents: Iterable[yaml.Node], budget: Budget) -> Iterator[yaml.Node]:
+def _unpack_config_maps(
+    documents: Iterable[yaml.Node], allowance: Allowance
+) -> Iterator[yaml.Node]:
     """Yield documents. Replace ConfigMaps, and lists of them, with the documents that they hold."""
     for document in documents:
         fields = {key: value for key, _, value in _list_children(document)}
         kind = fields["kind"].value if "kind" in fields else ""
         if kind == "List" and isinstance(fields.get("items"), yaml.SequenceNode):
-            yield from _unpack_config_maps(fields["items"].value, budget)
+            yield from _unpack_config_maps(fields["items"].value, allowance)
         elif kind == "ConfigMap":
             for key, line, value in _list_children(fields.get("data")):
                 if key in _CONFIG_MAP_KEYS:
                     # Pad with empty lines, so that line numbers refer to the outer file.
                     text = "\n" * line + str(value.value)
-                    budget.spend(0, line)
-                    yield from loading.compose(text, budget)
+                    allowance.spend(0, line)
+                    yield from loading.compose(text, allowance)
         else:
             yield document
 

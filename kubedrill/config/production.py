@@ -15,7 +15,7 @@ import yaml
 
 from kubedrill.system import redaction
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 # Reasons that the user is shown for a setting that is left out.
 WHY_NO_SERVERS = "it names a server outside the cluster"
@@ -160,7 +160,7 @@ def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
         The new text, or None if nothing usable is left; and the dotted paths of the removed items.
     """
     try:
-        documents = loading.load_all(text, Budget("the file of a component"))
+        documents = loading.load_all(text, Allowance("the file of a component"))
     except Malformed:
         documents = [text]
     if not all(isinstance(document, dict | list | None) for document in documents):

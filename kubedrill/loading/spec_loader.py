@@ -15,7 +15,7 @@ from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec, key_of, load_mapping
 from kubedrill.errors import InvalidSpec
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget
+from kubedrill.system.documents.limits import Allowance
 from kubedrill.system.paths import expand_home
 
 
@@ -97,12 +97,12 @@ def _load(
 
 def _require_readable_fields(spec: ClusterSpec, source: str) -> None:
     """Check the fields that are stored as YAML text, which `up` parses only when nodes run."""
-    budget = Budget(source)
+    allowance = Allowance(source)
     for component in ("kubeletConfig", "kubeProxy"):
         for field, value in spec.extra_args.get(component, {}).items():
             if isinstance(value, str):
-                budget.name = f"{source}: the value of extraArgs.{component}.{field}"
-                loading.load(value, budget)
+                allowance.name = f"{source}: the value of extraArgs.{component}.{field}"
+                loading.load(value, allowance)
 
 
 def _has_component_settings(spec: ClusterSpec) -> bool:

@@ -196,7 +196,7 @@ def measure(
         parts = parts or Parts(Lab, Monitor, Caretaker)
         clock = parts.start_clock()
         started = clock.started
-        system_errors.require_writable(paths.state())
+        system_errors.require_room_for_run()
         dry_run.stop_before_change(f"run {drill.name} on {describe_cluster(cluster)}")
         directory = run_directories.create(runs(), drill.name)
         stack.enter_context(console.keeping_log(directory / result_screen.LOG_FILE))

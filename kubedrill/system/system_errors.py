@@ -5,14 +5,17 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import shutil
 import tempfile
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.system import paths
 
-# Free space that a directory needs at least, for the results, logs and locks of one run.
+# Free space that a directory needs at least, for logs and locks.
 _MINIMUM_BYTES = 2**20
+# The page of a run takes 5 MiB, and its samples and logs can take as much again.
+_RUN_MEBIBYTES = 10
 USE_OTHER_DISK_HINT = (
     "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
 )
@@ -148,6 +151,17 @@ def require_writable(*folders: Path) -> None:
                 "to remove old runs: kubedrill prune --runs-older-than DAYS",
                 _OR_OTHER_DISK,
             ],
+        )
+
+
+def require_room_for_run() -> None:
+    """Raise if a drill would break a cluster, and then be unable to save what it has measured."""
+    directory = paths.state()
+    require_writable(directory)
+    if shutil.disk_usage(directory).free < _RUN_MEBIBYTES * 2**20:
+        raise MissingPrerequisite(
+            f"a run needs {_RUN_MEBIBYTES} MiB, and the disk of {directory} has less room",
+            todo=["remove old runs: kubedrill prune --runs-older-than DAYS", _OR_OTHER_DISK],
         )
 
 

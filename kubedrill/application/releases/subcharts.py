@@ -23,7 +23,7 @@ from kubedrill.application.sources import rendering
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 from kubedrill.system.documents import parsing, reading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 UNTRACKED_REASON = "not in git, so it stands for both versions"
 _FILE_SCHEME = "file://"
@@ -183,7 +183,7 @@ def _read_dependencies(chart: Path, *files: str) -> list[tuple[str, str, str]]:
     for file in files:
         try:
             text = reading.read_text(chart / file)
-            documents = parsing.parse(text, Budget(str(chart / file)), resolve=str)
+            documents = parsing.parse(text, Allowance(str(chart / file)), resolve=str)
         except (OSError, Malformed):  # if that matters, Helm will say so
             continue
         content = documents[0].value if documents else None

@@ -15,7 +15,7 @@ from kubedrill.application.sources import rendering
 from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.system.documents import parsing, reading
-from kubedrill.system.documents.limits import MANIFESTS, Budget, OverLimit, Unreadable
+from kubedrill.system.documents.limits import MANIFESTS, Allowance, OverLimit, Unreadable
 from kubedrill.system.paths import expand_home
 
 MAX_FILES = 5000
@@ -56,15 +56,15 @@ class ManifestFile:
     chart_versions: tuple[str, ...] = ()
 
     @cached_property
-    def budget(self) -> Budget:
+    def allowance(self) -> Allowance:
         """Charged by `documents`."""
-        return Budget(self.name, MANIFESTS)
+        return Allowance(self.name, MANIFESTS)
 
     @cached_property
     def documents(self) -> list[parsing.ParsedValue]:
         """The documents that are not empty. Raises InvalidSpec if the text cannot be parsed."""
         try:
-            documents = parsing.parse(self.text, self.budget)
+            documents = parsing.parse(self.text, self.allowance)
         except OverLimit:
             raise
         except Unreadable as error:
@@ -104,7 +104,7 @@ def read(
 def split_chart(chart: HelmChart, text: str) -> list[ManifestFile]:
     """Return a manifest for each object that Helm has printed."""
     name = f"{CHART_PREFIX}{chart.path}"
-    Budget(name, MANIFESTS).require_size(len(text))
+    Allowance(name, MANIFESTS).require_size(len(text))
     pieces = re.split(r"^---\n(?=# Source: )", text, flags=re.MULTILINE)
     return [
         _get_cached_manifest(name, f"{piece.strip()}\n", tuple(chart.versions)) for piece in pieces
@@ -126,7 +126,7 @@ class _Reader:
         self.visited: set[str] = set()
         self.manifests: list[ManifestFile] = []
         self._bytes_left = MANIFESTS.max_bytes
-        self._budget = Budget("", MANIFESTS)
+        self._allowance = Allowance("", MANIFESTS)
 
     def add_path(self, path: str) -> None:
         """Add the manifests of a file or a directory. Raise if it has none."""
@@ -168,8 +168,8 @@ class _Reader:
     def _append(self, manifest: ManifestFile) -> None:
         for document in manifest.documents:
             _require_object(manifest, document)
-        self._budget.name = manifest.name
-        self._budget.spend(manifest.budget.values, manifest.budget.expanded_bytes)
+        self._allowance.name = manifest.name
+        self._allowance.spend(manifest.allowance.values, manifest.allowance.expanded_bytes)
         if manifest.documents:
             self.manifests.append(manifest)
 

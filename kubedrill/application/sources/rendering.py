@@ -15,7 +15,7 @@ from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.kube.objects import Object
 from kubedrill.system import shell
 from kubedrill.system.documents import parsing, yaml_errors
-from kubedrill.system.documents.limits import MANIFESTS, Budget, Malformed
+from kubedrill.system.documents.limits import MANIFESTS, Allowance, Malformed
 from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
 
@@ -213,9 +213,9 @@ def add_chart_metadata(chart: HelmChart) -> HelmChart:
 
 def read_defaults(chart: HelmChart) -> object:
     """Return the content of a chart's values.yaml; None if it has none that can be read."""
-    budget = Budget(f"the values of {chart.path}", MANIFESTS)
+    allowance = Allowance(f"the values of {chart.path}", MANIFESTS)
     try:
-        documents = parsing.parse(_run_helm_show(chart, "values"), budget)
+        documents = parsing.parse(_run_helm_show(chart, "values"), allowance)
     except Malformed:
         return None
     return documents[0].value if documents else None

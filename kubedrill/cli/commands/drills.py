@@ -67,7 +67,7 @@ def _find_newest_report(console: Console, runs: Path, drill: str) -> Path:
     # The name of a run begins with its date and time, so a greater name is a newer run.
     if newest and all(newest.name > run.name for run in reported_runs):
         console.line(
-            f"the newest run has no report, since it was interrupted or still goes on: {newest}"
+            f"the newest run has no report; it still goes on, or could not finish: {newest}"
         )
     if not reported_runs:
         raise _build_no_report_error(runs, drill)

@@ -34,7 +34,7 @@ from kubedrill.kube import plugins
 from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
 from kubedrill.system.documents import measuring, parsing, reading
-from kubedrill.system.documents.limits import Budget, Malformed, shorten_problems
+from kubedrill.system.documents.limits import Allowance, Malformed, shorten_problems
 from kubedrill.twin.running import exit_check
 
 _USUAL_NAMESPACE = "kube-system"
@@ -246,9 +246,9 @@ def _read_text(name: str) -> str:
 
 def _parse_values(name: str, text: str) -> Mapping[str, Any]:
     try:
-        documents = parsing.parse(text, Budget(name))
+        documents = parsing.parse(text, Allowance(name))
         if reading.REPLACEMENT in text:
-            measuring.measure(text, Budget(name))  # unlike kubectl, Helm refuses it in a value
+            measuring.measure(text, Allowance(name))  # unlike kubectl, Helm refuses it in a value
     except Malformed as error:
         evidence = [f"line {error.line}: {error.why}"]
         todo = [

@@ -14,7 +14,7 @@ from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 _HEALTH_PATHS = ("/livez", "/readyz", "/healthz")
 _ANONYMOUS_FLAG = "anonymous-auth"
@@ -105,6 +105,6 @@ def _make_config_volume() -> ExtraVolume:
 
 def _parse(text: str) -> dict[str, Any]:
     try:
-        return dict(loading.load(text, Budget("the AuthenticationConfiguration")) or {})
+        return dict(loading.load(text, Allowance("the AuthenticationConfiguration")) or {})
     except (Malformed, TypeError, ValueError):  # the API server reports a broken file itself
         return {}

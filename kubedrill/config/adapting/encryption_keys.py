@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 
 def replace_keys(text: str) -> tuple[str, set[str]]:
@@ -19,7 +19,7 @@ def replace_keys(text: str) -> tuple[str, set[str]]:
     key depends only on its position, so that loading the same file twice gives identical settings.
     """
     try:
-        document = loading.load(text, Budget("the EncryptionConfiguration"))
+        document = loading.load(text, Allowance("the EncryptionConfiguration"))
         keys = _list_keys(document)
         for number, key in enumerate(keys):
             digest = hashlib.sha256(f"kubedrill {number}".encode()).digest()

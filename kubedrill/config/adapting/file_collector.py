@@ -17,7 +17,7 @@ from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.node_paths import PATCHES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.system.documents import loading, measuring, reading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 from kubedrill.system.paths import expand_home
 
 _MOST_PATCHES = 100
@@ -133,7 +133,7 @@ class FileCollector:
     def _add_kubelet_patch(self, name: str, text: str) -> None:
         """Merge a kubelet patch into the KubeletConfiguration, since workers get no patches."""
         try:
-            fields = dict(loading.load(text, Budget(name)) or {})
+            fields = dict(loading.load(text, Allowance(name)) or {})
         except (Malformed, TypeError, ValueError):
             fields = None
         if fields is None or "op" in fields:  # "op" is a key of JSON patches
@@ -143,7 +143,7 @@ class FileCollector:
         self.note_change(f"moved the fields of {name} to the KubeletConfiguration of all nodes")
         for field in sorted(fields.keys() - {"apiVersion", "kind"}):
             # The configured fields are stored as YAML text.
-            earlier = loading.load(str(configured.get(field, "")), Budget(field))
+            earlier = loading.load(str(configured.get(field, "")), Allowance(field))
             value = json.dumps(patches.merge_fields(earlier, fields[field]), default=str)
             reason = production.why_left_out("kubeletConfig", field, value)
             if reason:
@@ -404,7 +404,7 @@ def _read_checked(path: Path) -> str:
     """Return the text of a file that need not be YAML: it may hold a certificate, or tokens."""
     text = reading.read_text(path)
     try:
-        measuring.measure(text, Budget(str(path)))
+        measuring.measure(text, Allowance(str(path)))
     except Malformed:
         reading.require_unicode(text, str(path))
     return text

@@ -11,7 +11,7 @@ import yaml
 
 from kubedrill.system import redaction
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 _WHY_NO_VARIABLES = "variables may hold proxies and credentials"
 _WHY_NO_CONTAINERS = "nodes have no image for a further container"
@@ -40,7 +40,7 @@ class CleanPatch:
 
     def __post_init__(self) -> None:
         try:
-            documents = loading.load_all(self.text, Budget(f"the patch of {self.container}"))
+            documents = loading.load_all(self.text, Allowance(f"the patch of {self.container}"))
         except Malformed:  # leave it as it is; kubeadm reports the syntax error
             return
         kept = [self._clean_document(document) for document in documents]

@@ -10,7 +10,7 @@ from kubedrill.kube.access import kubeconfig_values
 from kubedrill.kube.access.kubeconfig_values import CURRENT_CONTEXT, Entry
 from kubedrill.kube.network import to_yaml
 from kubedrill.system.documents import parsing
-from kubedrill.system.documents.limits import KUBECONFIG, Budget, Unreadable
+from kubedrill.system.documents.limits import KUBECONFIG, Allowance, Unreadable
 
 
 def edit(text: str, name: str, entries: Mapping[str, Entry | None], current: str | None) -> str:
@@ -47,5 +47,5 @@ def edit(text: str, name: str, entries: Mapping[str, Entry | None], current: str
 
 
 def _read_as_kubectl(text: str) -> Entry:
-    root = parsing.parse(text, Budget("the kubeconfig", KUBECONFIG))[0].value
+    root = parsing.parse(text, Allowance("the kubeconfig", KUBECONFIG))[0].value
     return dict(json.loads(json.dumps(root)))  # plain values, of which aliases share none

@@ -6,7 +6,7 @@ from typing import Any
 
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.system.documents import parsing
-from kubedrill.system.documents.limits import KUBECONFIG, Budget, Unreadable
+from kubedrill.system.documents.limits import KUBECONFIG, Allowance, Unreadable
 
 # The top-level lists of a kubeconfig, each with the key under which an entry has its content:
 # `clusters: [{name: ..., cluster: {...}}]`. See clientcmd/api/v1/types.go in client-go.
@@ -41,7 +41,7 @@ def parse(text: str) -> Entry:
             has another type in place of a list.
     """
     try:
-        documents = parsing.parse(text, Budget("the kubeconfig", KUBECONFIG), _keep_text)
+        documents = parsing.parse(text, Allowance("the kubeconfig", KUBECONFIG), _keep_text)
     except Unreadable as error:
         raise build_broken_error(error.why, error.line) from None
     if not documents:

@@ -9,7 +9,7 @@ import yaml
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.system.documents import loading, reading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 # Each entry of a playbook has one of these keys, or is meant to.
 _KEYS_OF_PLAYS = {"hosts", "import_playbook", "tasks", "roles"}
@@ -31,7 +31,7 @@ def require_no_role(path: Path) -> None:
 def _has_only_tasks(file: Path) -> bool:
     try:
         # Composing builds no objects, so Ansible's own tags, such as !vault, do no harm.
-        documents = loading.compose(reading.read_text(file), Budget(str(file)))
+        documents = loading.compose(reading.read_text(file), Allowance(str(file)))
         document = loading.select_only(documents, str(file))
     except Malformed:
         return False  # Ansible will say what is wrong

@@ -46,7 +46,7 @@ class Waiter:
         adapt_cause: may change the advice of an error that says why pods are missing.
 
     Attributes:
-        timed_from: the moment from which expectations are timed.
+        timed_from: the moment from which expectations are timed; 0 until something has happened.
         awaited_workloads: those whose pods the current wait has read. If the wait stalls, they are
             diagnosed.
     """
@@ -143,7 +143,8 @@ class Waiter:
             line = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
             self._narrator.detail(line, "fail", summary=f"gave up {wait_text}")
             raise self._judge_timeout(error, began_at, is_before_faults) from error
-        self._narrator.step(what, "wait", predicted, self._lab.now() - self.timed_from)
+        timed_from = self.timed_from or began_at
+        self._narrator.step(what, "wait", predicted, self._lab.now() - timed_from)
         return state
 
     def _judge_timeout(

@@ -77,7 +77,7 @@ class NotUnicode(Unreadable):
 
 
 @dataclass
-class Budget:
+class Allowance:
     """What a document has used of its limits, together with the documents embedded in it.
 
     Args:

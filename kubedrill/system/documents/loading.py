@@ -1,6 +1,6 @@
 """Load settings as plain values, or as YAML nodes that know their lines.
 
-Each function takes the `Budget` of the file that holds the text, and raises `Unreadable`.
+Each function takes the `Allowance` of the file that holds the text, and raises `Unreadable`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 from kubedrill.system.documents.measuring import FastLoader, explaining_errors, measure
 from kubedrill.system.documents.reading import require_unicode
 
@@ -81,13 +81,15 @@ class TextLoader(SettingsLoader):
     yaml_implicit_resolvers = _select_resolvers(lambda tag: tag in (_NULL_TAG, _MERGE_TAG))
 
 
-def compose(text: str, budget: Budget, loader: type[TypedLoader] = TypedLoader) -> list[yaml.Node]:
+def compose(
+    text: str, allowance: Allowance, loader: type[TypedLoader] = TypedLoader
+) -> list[yaml.Node]:
     """Return the root node of each document that is not empty."""
-    parser = measure(text, budget)
+    parser = measure(text, allowance)
     composer = type(
         "Composer", (parser,), {"yaml_implicit_resolvers": loader.yaml_implicit_resolvers}
     )
-    with explaining_errors(text, budget.name):
+    with explaining_errors(text, allowance.name):
         return [node for node in yaml.compose_all(text, composer) if node.tag != _NULL_TAG]
 
 
@@ -97,15 +99,15 @@ def construct(node: yaml.Node, name: str, loader: type[TypedLoader] = TypedLoade
         return loader("").construct_document(node)
 
 
-def load_all(text: str, budget: Budget, loader: type[TypedLoader] = TypedLoader) -> list[Any]:
+def load_all(text: str, allowance: Allowance, loader: type[TypedLoader] = TypedLoader) -> list[Any]:
     """Return the documents that are not empty."""
-    return [construct(node, budget.name, loader) for node in compose(text, budget, loader)]
+    return [construct(node, allowance.name, loader) for node in compose(text, allowance, loader)]
 
 
-def load(text: str, budget: Budget, loader: type[TypedLoader] = TypedLoader) -> Any:
+def load(text: str, allowance: Allowance, loader: type[TypedLoader] = TypedLoader) -> Any:
     """Return the only document; None if there is none."""
-    node = select_only(compose(text, budget, loader), budget.name)
-    return None if node is None else construct(node, budget.name, loader)
+    node = select_only(compose(text, allowance, loader), allowance.name)
+    return None if node is None else construct(node, allowance.name, loader)
 
 
 def select_only(nodes: list[yaml.Node], name: str) -> yaml.Node | None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from kubedrill.system.documents import yaml_errors
-from kubedrill.system.documents.limits import Budget, Malformed, NotUnicode
+from kubedrill.system.documents.limits import Allowance, Malformed, NotUnicode
 from kubedrill.system.documents.reading import REPLACEMENT
 
 # libyaml is many times faster than PyYAML's own parser, and kubectl's parser is a port of it.
@@ -34,8 +34,8 @@ _SUSPECT_LINES = {
 _MAX_ERROR_LAG_LINES = 3
 
 
-def measure(text: str, budget: Budget, *, allows_lost_bytes: bool = False) -> Any:
-    """Charge a text to a budget, and return the class of PyYAML that can parse it.
+def measure(text: str, allowance: Allowance, *, allows_lost_bytes: bool = False) -> Any:
+    """Charge a text to an allowance, and return the class of PyYAML that can parse it.
 
     An alias counts like a copy of its anchor's value.
 
@@ -45,27 +45,27 @@ def measure(text: str, budget: Budget, *, allows_lost_bytes: bool = False) -> An
     Raises:
         Unreadable: the text is not YAML, exceeds a limit, or has lost bytes in a value.
     """
-    budget.require_size(len(text))
+    allowance.require_size(len(text))
     has_lost_bytes = REPLACEMENT in text and not allows_lost_bytes
-    with explaining_errors(text, budget.name):
+    with explaining_errors(text, allowance.name):
         try:
-            _measure_events(FastLoader(text), budget, has_lost_bytes)
+            _measure_events(FastLoader(text), allowance, has_lost_bytes)
         except yaml.MarkedYAMLError as error:
             # libyaml looks ahead, and may reach its own, higher limit before we see ours.
             if error.problem_mark and error.problem == "exceeded maximum nesting depth":
-                budget.require_depth(budget.limits.max_depth + 1, error.problem_mark.line + 1)
+                allowance.require_depth(allowance.limits.max_depth + 1, error.problem_mark.line + 1)
             if error.problem != "found unexpected ':'":
                 raise
             # `{gpu:}` is refused by libyaml, but neither by kubectl nor by PyYAML's own parser.
-            _measure_events(yaml.SafeLoader(text), budget, has_lost_bytes)
+            _measure_events(yaml.SafeLoader(text), allowance, has_lost_bytes)
             return yaml.SafeLoader
     return FastLoader
 
 
-def _measure_events(loader: Any, budget: Budget, has_lost_bytes: bool) -> None:
+def _measure_events(loader: Any, allowance: Allowance, has_lost_bytes: bool) -> None:
     # This loop runs a million times, so it counts in local variables and calls little.
-    values_left = budget.limits.max_values - budget.values
-    bytes_left = budget.limits.max_bytes - budget.expanded_bytes
+    values_left = allowance.limits.max_values - allowance.values
+    bytes_left = allowance.limits.max_bytes - allowance.expanded_bytes
     values = 0
     size = 0
     # The deepest level within the innermost open collection.
@@ -83,7 +83,7 @@ def _measure_events(loader: Any, budget: Budget, has_lost_bytes: bool) -> None:
             if event.anchor:
                 anchors[event.anchor] = (1, length, 0)
             if has_lost_bytes and REPLACEMENT in event.value:
-                raise NotUnicode(budget.name, event.start_mark.line + 1)
+                raise NotUnicode(allowance.name, event.start_mark.line + 1)
         elif kind is yaml.MappingStartEvent or kind is yaml.SequenceStartEvent:
             # An alias inside this collection would refer to the collection itself. Forget any
             # earlier anchor of the same name, so that such an alias is an error.
@@ -91,7 +91,7 @@ def _measure_events(loader: Any, budget: Budget, has_lost_bytes: bool) -> None:
             opened.append((event.anchor, values, size, deepest))
             values += 1
             deepest = len(opened)
-            budget.require_depth(deepest, event.start_mark.line + 1)
+            allowance.require_depth(deepest, event.start_mark.line + 1)
         elif kind is yaml.MappingEndEvent or kind is yaml.SequenceEndEvent:
             anchor, values_before, size_before, deepest_before = opened.pop()
             if anchor:
@@ -106,15 +106,16 @@ def _measure_events(loader: Any, budget: Budget, has_lost_bytes: bool) -> None:
             if event.anchor not in anchors:
                 # Do not name the alias: it may be an unquoted password.
                 problem = "an alias has no complete anchor before it"
-                raise Malformed(budget.name, line, f"{problem}; quote a value that begins with *")
+                advice = "quote a value that begins with *"
+                raise Malformed(allowance.name, line, f"{problem}; {advice}")
             anchor_values, anchor_size, anchor_depth = anchors[event.anchor]
             values += anchor_values
             size += anchor_size
             deepest = max(deepest, len(opened) + anchor_depth)
-            budget.require_depth(deepest, line)
+            allowance.require_depth(deepest, line)
         if values > values_left or size > bytes_left:
             break
-    budget.spend(values, size, event.start_mark.line + 1)
+    allowance.spend(values, size, event.start_mark.line + 1)
 
 
 @contextlib.contextmanager

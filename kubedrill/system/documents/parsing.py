@@ -17,7 +17,7 @@ from typing import Any
 import yaml
 
 from kubedrill.system.documents import measuring
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 # The unquoted words that kubectl reads as a boolean or as null (resolve.go in go-yaml 2).
 _KEYWORD_VALUES = {
@@ -57,7 +57,7 @@ class ParsedValue:
 
 
 def parse(
-    text: str, budget: Budget, resolve: Callable[[str], object] | None = None
+    text: str, allowance: Allowance, resolve: Callable[[str], object] | None = None
 ) -> list[ParsedValue]:
     """Return the documents of a text that are not empty. An alias shares its anchor's value.
 
@@ -67,13 +67,13 @@ def parse(
     Raises:
         Unreadable: the text is neither YAML nor JSON, is a template, or exceeds a limit.
     """
-    budget.require_size(len(text))
-    tree = _Tree(budget.name, resolve or resolve_plain)
+    allowance.require_size(len(text))
+    tree = _Tree(allowance.name, resolve or resolve_plain)
     if _is_json(text):
-        _measure_json(text, budget)
+        _measure_json(text, allowance)
         _read_json(text, tree)
     else:
-        parser = measuring.measure(text, budget, allows_lost_bytes=True)
+        parser = measuring.measure(text, allowance, allows_lost_bytes=True)
         _read_yaml(yaml.parse(text, parser), tree)
     return [document for document in tree.documents if document.value is not None]
 
@@ -165,7 +165,7 @@ def _is_json(text: str) -> bool:
         return False
 
 
-def _measure_json(text: str, budget: Budget) -> None:
+def _measure_json(text: str, allowance: Allowance) -> None:
     line = 1
     depth = 0
     values = 0
@@ -176,14 +176,14 @@ def _measure_json(text: str, budget: Budget) -> None:
             case "{" | "[":
                 values += 1
                 depth += 1
-                budget.require_depth(depth, line)
+                allowance.require_depth(depth, line)
             case "}" | "]":
                 depth -= 1
             case _:
                 values += 1
-        if values > budget.limits.max_values:
+        if values > allowance.limits.max_values:
             break
-    budget.spend(values, len(text), line)
+    allowance.spend(values, len(text), line)
 
 
 def _read_json(text: str, tree: _Tree) -> None:

@@ -7,7 +7,7 @@ import re
 import sys
 from pathlib import Path
 
-from kubedrill.system.documents.limits import SETTINGS, Budget, DocumentLimits, NotUnicode
+from kubedrill.system.documents.limits import SETTINGS, Allowance, DocumentLimits, NotUnicode
 
 # The name of standard input in messages.
 STDIN = "standard input"
@@ -25,7 +25,7 @@ def read_text(path: Path, limits: DocumentLimits = SETTINGS) -> str:
 def read_bytes(path: Path, limits: DocumentLimits = SETTINGS) -> bytes:
     """Return the content of a file or a pipe. Raises OSError or OverLimit."""
     data = read_start(path, limits.max_bytes + 1)
-    Budget(str(path), limits).require_size(len(data))
+    Allowance(str(path), limits).require_size(len(data))
     return data
 
 
@@ -36,7 +36,7 @@ def read_start(path: Path, size: int) -> bytes:
 
 def read_standard_input(limits: DocumentLimits = SETTINGS) -> bytes:
     data = sys.stdin.buffer.read(limits.max_bytes + 1)
-    Budget(STDIN, limits).require_size(len(data))
+    Allowance(STDIN, limits).require_size(len(data))
     return data
 
 

@@ -17,7 +17,7 @@ from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths, system_errors
 from kubedrill.system.documents import loading, reading
-from kubedrill.system.documents.limits import Budget, Malformed, shorten_problems
+from kubedrill.system.documents.limits import Allowance, Malformed, shorten_problems
 
 TWIN_FILE = "twin.yaml"
 KUBEADM_FILE = "kubeadm.yaml"
@@ -105,9 +105,9 @@ def read(directory: Path) -> Twin:
             ],
         )
     text = _read_text(directory / TWIN_FILE)
-    budget = Budget(str(directory / TWIN_FILE))
+    allowance = Allowance(str(directory / TWIN_FILE))
     try:
-        return Twin.model_validate(_migrate(loading.load(text, budget)))
+        return Twin.model_validate(_migrate(loading.load(text, allowance)))
     except Malformed as error:
         evidence = [f"line {error.line}: {error.why}"]
         raise InvalidSpec(
@@ -148,7 +148,7 @@ def read_addresses(directory: Path) -> dict[str, str]:
     if not is_temporary(directory):
         return {}
     try:
-        return dict(loading.load(_read_text(directory / ADDRESSES_FILE), Budget(ADDRESSES_FILE)))
+        return dict(loading.load(_read_text(directory / ADDRESSES_FILE), Allowance(ADDRESSES_FILE)))
     except (Malformed, ValueError, TypeError) as error:
         raise InvalidSpec(
             f"{directory / ADDRESSES_FILE} does not belong into a twin", todo=["remove it"]

@@ -18,7 +18,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.system import parallel
 from kubedrill.system.documents import loading
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 from kubedrill.terminal.console import several
 from kubedrill.twin.components import live
 from kubedrill.twin.components.static_pods import Settings
@@ -159,7 +159,7 @@ def _read_yaml(api: Kube, survey: SourceSurvey, name: str, key: str) -> Mapping[
     if text is None:
         return None
     try:
-        return dict(loading.load(text, Budget(f"the ConfigMap {name}")) or {})
+        return dict(loading.load(text, Allowance(f"the ConfigMap {name}")) or {})
     except (Malformed, TypeError, ValueError):
         # Hide the parser's message, because it would quote the text, which may hold a secret.
         raise KubedrillError(

@@ -107,3 +107,13 @@ def test_the_console_prints_a_users_text_as_it_is(text: str, capsys: Capture) ->
     fail(KubedrillError("no", evidence=[f"<{text}>"]))
     printed = capsys.readouterr()
     assert (printed.out + printed.err).count(f"<{text}>") == 4
+
+
+def test_ctrl_c_during_the_imports_gives_no_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt() -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(main, "program", interrupt)
+    monkeypatch.setattr(sys, "argv", ["kubedrill", "checkup"])
+    with pytest.raises(SystemExit, match="130"):
+        main.main()

@@ -11,14 +11,14 @@ from kubedrill.config import config_file
 from kubedrill.errors import BrokenKubeconfig, InvalidSpec
 from kubedrill.kube.access import kubeconfig_values
 from kubedrill.system.documents import parsing
-from kubedrill.system.documents.limits import Budget, Malformed
+from kubedrill.system.documents.limits import Allowance, Malformed
 
 MARK = "Xy7pass"
 
 
 def test_in_a_manifest() -> None:
     with pytest.raises(Malformed, match="quote a value that begins with") as caught:
-        parsing.parse(f"kind: Secret\nstringData:\n  password: *{MARK}\n", Budget("a.yaml"))
+        parsing.parse(f"kind: Secret\nstringData:\n  password: *{MARK}\n", Allowance("a.yaml"))
     assert caught.value.line == 3
     assert MARK not in str(caught.value)
 

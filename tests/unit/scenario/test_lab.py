@@ -39,6 +39,11 @@ class TestExpect:
         assert step.measured == pytest.approx(found - began)
         assert step.measured == pytest.approx(5, abs=0.21)
 
+    def test_before_any_fault_time_counts_from_the_call(self, world: World) -> None:
+        world.clock.sleep(15)
+        world.lab.expect("all is well", lambda: 1, at_least(1), within=1)
+        assert [step.measured for step in world.narrator.steps if step.kind == "wait"] == [0]
+
     def test_after_the_heal_time_counts_from_its_end(self, world: World) -> None:
         with world.lab.fault(WORKER):
             world.clock.sleep(50)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 
@@ -132,3 +133,11 @@ def test_a_full_disk_leaves_a_file_as_it_was(
         paths.write_atomically(file, "after")
     assert file.read_text() == "before"
     assert list(file.parent.iterdir()) == [file]
+
+
+def test_a_run_does_not_begin_without_room_for_its_report(monkeypatch: pytest.MonkeyPatch) -> None:
+    system_errors.require_room_for_run()
+    nearly_full = shutil.disk_usage("/")._replace(free=3 * 2**20)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: nearly_full)
+    with pytest.raises(MissingPrerequisite, match="a run needs 10 MiB"):
+        system_errors.require_room_for_run()
