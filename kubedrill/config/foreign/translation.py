@@ -87,7 +87,7 @@ class Part:
         for index, text in enumerate(self._take_list(key)):
             path = (*self.path, key, index)
             try:
-                for document in loading.load_all(str(text), self._file.budget):
+                for document in loading.load_all(str(text), self._file.allowance):
                     if document:
                         parts.append(Part(self._file, document, path))
             except Malformed as error:
