@@ -1,6 +1,6 @@
 # Loops over the cluster.json that kubedrill writes beside a copy of this file, for each cluster of VMs:
 #   cd ~/.local/state/kubedrill/vagrant/NAME && vagrant status
-# What the settings are and why is decided in kubedrill/providers/vagrant/spec.py.
+# What the settings are and why is decided in kubedrill/cluster/nodes/vagrant/spec.py.
 require "json"
 
 file = File.join(__dir__, "cluster.json")

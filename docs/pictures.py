@@ -19,16 +19,16 @@ from pathlib import Path
 from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 
-from kubedrill import report
-from kubedrill.clusters import cluster
-from kubedrill.dashboard.feed import Feed
-from kubedrill.dashboard.hub import Hub
-from kubedrill.dashboard.server import Server
-from kubedrill.report.summary import stored
-from kubedrill.results import run_files
+from kubedrill.cluster.operate import cluster
+from kubedrill.drill import report
+from kubedrill.drill.report.summary import stored
+from kubedrill.drill.results import run_files
+from kubedrill.learn.dashboard.feed import Feed
+from kubedrill.learn.dashboard.hub import Hub
+from kubedrill.learn.dashboard.server import Server
 from kubedrill.system import parallel, paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 NAME = "demo"
 WIDTH = 1240

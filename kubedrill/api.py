@@ -183,52 +183,61 @@ __all__ = [  # noqa: RUF022 (sorted by purpose)
     "whole_cluster",
 ]
 
-from kubedrill import inspect
-from kubedrill.addons import manager as addon_manager
-from kubedrill.bootstrap import kubeadm_config
-from kubedrill.bootstrap.slow_nodes import NODE_GRACE
-from kubedrill.clusters import checkpoints, cluster, lifecycle
-from kubedrill.clusters.add_ons import addon_manifests, metrics_server
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.container_images import load, registry
-from kubedrill.clusters.container_images.registry import Registry
-from kubedrill.clusters.health import logs, status, usage
-from kubedrill.clusters.membership import scaling
-from kubedrill.clusters.upgrades import upgrade as upgrades
-from kubedrill.config import versions
-from kubedrill.config.node_settings import ZONE
-from kubedrill.endpoints.causes import Harm
-from kubedrill.errors import (
-    CommandFailed,
-    InvalidSpec,
-    KubedrillError,
-    MissingPrerequisite,
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.node_settings import ZONE
+from kubedrill.cluster.host.docker import dockerd
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.formats import oci, push
+from kubedrill.cluster.images.nodes.store import HELLO as HELLO_IMAGE
+from kubedrill.cluster.kube import checks, network, retry
+from kubedrill.cluster.kube.access.kubeconfig import pem_of
+from kubedrill.cluster.kube.client import HOLLOW as HOLLOW_LABEL
+from kubedrill.cluster.kube.client import (
+    ApiUnavailable,
+    NodeSnapshot,
+    PodSnapshot,
+    WorkloadSnapshot,
 )
-from kubedrill.faults import perform, targets, user_data
-from kubedrill.faults import pods as pod_faults
-from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
-from kubedrill.faults.control_plane import certificates as certificate_faults
-from kubedrill.faults.control_plane import config as config_faults
-from kubedrill.faults.control_plane import etcd as etcd_faults
-from kubedrill.faults.control_plane import selfhosting_manifests
-from kubedrill.faults.control_plane.addons import ManageAddOns
-from kubedrill.faults.control_plane.certificates import (
+from kubedrill.cluster.kube.components import etcd, loadbalancer, metallb, static_manifest
+from kubedrill.cluster.kube.network import API_PORT, to_yaml
+from kubedrill.cluster.kube.timers import Timers
+from kubedrill.cluster.kubeadm import kubeadm_config
+from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
+from kubedrill.cluster.nodes.base import File, Node
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.operate import checkpoints, cluster, lifecycle
+from kubedrill.cluster.operate.add_ons import addon_manifests, metrics_server
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.container_images import load, registry
+from kubedrill.cluster.operate.container_images.registry import Registry
+from kubedrill.cluster.operate.health import logs, status, usage
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.cluster.operate.upgrades import upgrade as upgrades
+from kubedrill.drill.faults import perform, targets, user_data
+from kubedrill.drill.faults import pods as pod_faults
+from kubedrill.drill.faults.changes import ChangeFile, ChangeObject, Objects, Script
+from kubedrill.drill.faults.control_plane import certificates as certificate_faults
+from kubedrill.drill.faults.control_plane import config as config_faults
+from kubedrill.drill.faults.control_plane import etcd as etcd_faults
+from kubedrill.drill.faults.control_plane import selfhosting_manifests
+from kubedrill.drill.faults.control_plane.addons import ManageAddOns
+from kubedrill.drill.faults.control_plane.certificates import (
     JoinToken,
     RenewCertificates,
     ShortKubeletCertificate,
 )
-from kubedrill.faults.control_plane.config import ChangeConfigMap, Reconfigure, Scale
-from kubedrill.faults.control_plane.etcd import (
+from kubedrill.drill.faults.control_plane.config import ChangeConfigMap, Reconfigure, Scale
+from kubedrill.drill.faults.control_plane.etcd import (
     EtcdSnapshot,
     LoseMember,
     LoseQuorum,
     RestoreSnapshot,
 )
-from kubedrill.faults.control_plane.selfhosting import SelfHosted
-from kubedrill.faults.control_plane.slow_disk import SlowDisk
-from kubedrill.faults.delay import SlowNetwork, SlowService
-from kubedrill.faults.injection import require_no_clash
-from kubedrill.faults.model import (
+from kubedrill.drill.faults.control_plane.selfhosting import SelfHosted
+from kubedrill.drill.faults.control_plane.slow_disk import SlowDisk
+from kubedrill.drill.faults.delay import SlowNetwork, SlowService
+from kubedrill.drill.faults.injection import require_no_clash
+from kubedrill.drill.faults.model import (
     ANY_CONTROL_PLANE,
     ClusterView,
     Command,
@@ -241,62 +250,58 @@ from kubedrill.faults.model import (
     Target,
     Text,
 )
-from kubedrill.faults.network import (
+from kubedrill.drill.faults.network import (
     Direction,
     DropForward,
     PacketLoss,
     Partition,
     SilenceConnections,
 )
-from kubedrill.faults.node.hollow_nodes import SilenceHollowNodes
-from kubedrill.faults.node.memory import FillMemory
-from kubedrill.faults.node.nodes import KillNode, PauseNode, PowerOff, StopDocker, StopNode
-from kubedrill.faults.node.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
-from kubedrill.faults.node.scheduling import Cordon, Drain, Taint
-from kubedrill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
-from kubedrill.faults.pods import FreezePod, KillPod, RemoveStaticPod, StaticPod
-from kubedrill.faults.service_down import ServiceDown
-from kubedrill.faults.temporary import PutFolder, VisitingImage, VisitingRegistry
-from kubedrill.faults.temporary import listed as listed_image
-from kubedrill.faults.undo import whole_cluster
-from kubedrill.host.docker import dockerd
-from kubedrill.images import build
-from kubedrill.images.formats import oci, push
-from kubedrill.images.nodes.store import HELLO as HELLO_IMAGE
-from kubedrill.judge.verdict import Unmet
-from kubedrill.kube import checks, network, retry
-from kubedrill.kube.access.kubeconfig import pem_of
-from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
-from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
-from kubedrill.kube.components import etcd, loadbalancer, metallb, static_manifest
-from kubedrill.kube.network import API_PORT, to_yaml
-from kubedrill.kube.timers import Timers
-from kubedrill.probes.write import ledger
-from kubedrill.providers.base import File, Node
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.results.run import Restored, Window
-from kubedrill.runbooks.runbook import EXAMPLE as EXAMPLE_RUNBOOK
-from kubedrill.runbooks.runbook import Runbook
-from kubedrill.scenario import scenario, workload
-from kubedrill.scenario.checks import recovery
-from kubedrill.scenario.checks.agents_check import AgentsCheck
-from kubedrill.scenario.checks.containers import Container, containers
-from kubedrill.scenario.checks.disk_check import DiskCheck
-from kubedrill.scenario.checks.failover_check import FailoverCheck
-from kubedrill.scenario.checks.restore_check import RestoreCheck
-from kubedrill.scenario.checks.runbook_check import RunbookCheck
-from kubedrill.scenario.checks.settings_check import SettingsCheck
-from kubedrill.scenario.controllers import dns_placement
-from kubedrill.scenario.controllers.controller_check import check_controllers
-from kubedrill.scenario.controllers.demands import Reaction
-from kubedrill.scenario.controllers.leaders import Leader, Leaders
-from kubedrill.scenario.controllers.watches import Interruption
-from kubedrill.scenario.controllers.workloads import is_users
-from kubedrill.scenario.lab import Lab, names
-from kubedrill.scenario.probe_limits import NODE_PORT_PROBE, POD_SERVICE_PROBE
-from kubedrill.scenario.recording.periods import FaultPeriod
-from kubedrill.scenario.safeguards import bystanders
-from kubedrill.scenario.sampling.controller_probes import ControllerProbes
+from kubedrill.drill.faults.node.hollow_nodes import SilenceHollowNodes
+from kubedrill.drill.faults.node.memory import FillMemory
+from kubedrill.drill.faults.node.nodes import KillNode, PauseNode, PowerOff, StopDocker, StopNode
+from kubedrill.drill.faults.node.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
+from kubedrill.drill.faults.node.scheduling import Cordon, Drain, Taint
+from kubedrill.drill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
+from kubedrill.drill.faults.pods import FreezePod, KillPod, RemoveStaticPod, StaticPod
+from kubedrill.drill.faults.service_down import ServiceDown
+from kubedrill.drill.faults.temporary import PutFolder, VisitingImage, VisitingRegistry
+from kubedrill.drill.faults.temporary import listed as listed_image
+from kubedrill.drill.faults.undo import whole_cluster
+from kubedrill.drill.judge.verdict import Unmet
+from kubedrill.drill.probes.write import ledger
+from kubedrill.drill.results.run import Restored, Window
+from kubedrill.drill.run import scenario, workload
+from kubedrill.drill.run.checks import recovery
+from kubedrill.drill.run.checks.agents_check import AgentsCheck
+from kubedrill.drill.run.checks.containers import Container, containers
+from kubedrill.drill.run.checks.disk_check import DiskCheck
+from kubedrill.drill.run.controllers import dns_placement
+from kubedrill.drill.run.controllers.controller_check import check_controllers
+from kubedrill.drill.run.controllers.demands import Reaction
+from kubedrill.drill.run.controllers.leaders import Leader, Leaders
+from kubedrill.drill.run.controllers.watches import Interruption
+from kubedrill.drill.run.controllers.workloads import is_users
+from kubedrill.drill.run.lab import Lab, names
+from kubedrill.drill.run.probe_limits import NODE_PORT_PROBE, POD_SERVICE_PROBE
+from kubedrill.drill.run.recording.periods import FaultPeriod
+from kubedrill.drill.run.safeguards import bystanders
+from kubedrill.drill.run.sampling.controller_probes import ControllerProbes
+from kubedrill.learn import inspect
+from kubedrill.learn.addons import manager as addon_manager
+from kubedrill.production.endpoint.causes import Harm
+from kubedrill.production.endpoint.failover_check import FailoverCheck
+from kubedrill.production.runbook.checks.restore_check import RestoreCheck
+from kubedrill.production.runbook.checks.runbook_check import RunbookCheck
+from kubedrill.production.runbook.checks.settings_check import SettingsCheck
+from kubedrill.production.runbook.runbook import EXAMPLE as EXAMPLE_RUNBOOK
+from kubedrill.production.runbook.runbook import Runbook
+from kubedrill.system.errors import (
+    CommandFailed,
+    InvalidSpec,
+    KubedrillError,
+    MissingPrerequisite,
+)
 from kubedrill.system.shell import Result
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import CheckResult
-from kubedrill.terminal.console import Console

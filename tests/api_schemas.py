@@ -1,4 +1,4 @@
-"""Write kubedrill/application/api_server/schemas.json from Kubernetes' OpenAPI files. It needs Go.
+"""Write the schemas.json of kubedrill from Kubernetes' OpenAPI files. It needs Go.
 
 Run it when kubedrill supports another minor version:
 
@@ -11,11 +11,11 @@ import json
 import tempfile
 from pathlib import Path
 
-from kubedrill.host.go import go_toolchain
+from kubedrill.cluster.host.go import go_toolchain
 from kubedrill.system import paths, shell
 
 RELEASES = ("v1.32.0", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.5", "v1.37.2", "v1.38.0-rc.0")
-TARGET = paths.repository() / "kubedrill" / "application" / "api_server" / "schemas.json"
+TARGET = paths.repository() / "kubedrill/cluster/manifests/api_server/schemas.json"
 SOURCE = "api/openapi-spec/swagger.json of Kubernetes, by the Kubernetes Authors (Apache-2.0)"
 # OpenAPI 2 cannot describe the first two. The schema inside a CRD is large, and may hold anything.
 SPECIAL = {"IntOrString": "int-or-string", "Quantity": "quantity", "JSONSchemaProps": "any"}

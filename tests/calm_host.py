@@ -10,9 +10,9 @@ import contextlib
 import time
 from collections.abc import Callable
 
-from kubedrill.errors import TimedOut
-from kubedrill.host import cpu
-from kubedrill.host.cpu import CpuTime
+from kubedrill.cluster.host import cpu
+from kubedrill.cluster.host.cpu import CpuTime
+from kubedrill.system.errors import TimedOut
 from kubedrill.system.wait import Clock, until
 
 # Seconds that all tests of a run may wait together. Tests that are not required lose this time.

@@ -19,7 +19,7 @@ from host.processors import PROCESSORS
 from planning import plugin as planning
 
 from kubedrill.system.masking import masks
-from kubedrill.terminal.hints import CLUSTER_VARIABLE
+from kubedrill.system.terminal.hints import CLUSTER_VARIABLE
 
 GOLDEN = Path(__file__).parent / "data" / "golden"
 _CALM_HOST = pytest.StashKey[CalmHost]()

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.system import live_line
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 _OUTCOMES = ("passed", "failed", "error", "skipped")
 

@@ -6,8 +6,8 @@ import re
 from itertools import takewhile
 from pathlib import Path
 
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.scenario import discovery
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.drill.run import discovery
 from kubedrill.system import paths
 
 DOCS = paths.repository() / "docs"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.host import facts, prerequisites
-from kubedrill.host.prerequisites import Prerequisite
+from kubedrill.cluster.host import facts, prerequisites
+from kubedrill.cluster.host.prerequisites import Prerequisite
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 

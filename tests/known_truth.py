@@ -16,10 +16,10 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor  # noqa: TID251 (processes, not threads)
 from dataclasses import dataclass, replace
 
-from kubedrill.judge import limits
-from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
-from kubedrill.judge.load import HostLoad, LoadLog
-from kubedrill.results.run import ProbeInfo, Sample, Window
+from kubedrill.drill.judge import limits
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
+from kubedrill.drill.judge.load import HostLoad, LoadLog
+from kubedrill.drill.results.run import ProbeInfo, Sample, Window
 
 REQUESTS, TIMEOUT, ROUNDING = 110, 1.0, 1e-6
 # The fault begins, and its undo begins, just before these requests.

@@ -1,4 +1,4 @@
-# One night of kubedrill/matrix/matrix.toml: the main drills, and what has its turn. A manual start runs everything.
+# One night of kubedrill/drill/nightly/matrix.toml: the main drills, and what has its turn. A manual start runs everything.
 # The plan counts the minutes of every job here; a new job needs an estimate in [night.minutes].
 # Failed drills fail it, and so do crashes and drills without a verdict; if only busy cores left none, that is a warning.
 # Each job builds its nodes as a new user does, with no cache. A build that falls back to another source or base fails it.
@@ -184,7 +184,7 @@ jobs:
           # Without constraints.txt: this job gets the newest version of each library, as users do.
           .venv/bin/python -m pip install --quiet --editable .
           # Without KVM, VMs would be emulated for hours.
-          .venv/bin/python -m kubedrill.host.vms.kvm_probe
+          .venv/bin/python -m kubedrill.cluster.host.vms.kvm_probe
           .venv/bin/invoke setup --provider vagrant
       # If Ubuntu's archive does not respond, kubedrill builds a Debian box. The drills get the box that is built here.
       - name: Build and boot an Ubuntu box

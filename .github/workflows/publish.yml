@@ -5,7 +5,7 @@ name: publish
 on:
   push:
     branches: [main]
-    paths: ["images/**", "kubedrill/images/**", ".github/workflows/publish.yml"]
+    paths: ["images/**", "kubedrill/cluster/images/**", ".github/workflows/publish.yml"]
   workflow_dispatch:
 
 permissions: {}

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from kubedrill.bench.figures import Figure, Reading, build_figure, find_highest_load
-from kubedrill.host import kubectl
-from kubedrill.kube.access import kubeconfig_files, kubeconfig_values
-from kubedrill.probes import http
-from kubedrill.scenario import workload
+from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.kube.access import kubeconfig_files, kubeconfig_values
+from kubedrill.drill.probes import http
+from kubedrill.drill.run import workload
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 

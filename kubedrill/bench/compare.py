@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any, Literal
 
 from kubedrill.bench.figures import CpuLoad, Figure, format_percent
-from kubedrill.errors import KubedrillError
-from kubedrill.host.cpu import DISTURBED_SHARE
+from kubedrill.cluster.host.cpu import DISTURBED_SHARE
 from kubedrill.system import formats, paths
+from kubedrill.system.errors import KubedrillError
 
 # The version of the JSON format. Version 1 timed functions without the start of their process, so
 # its values cannot be compared with the times of whole commands.

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.host import cpu
+from kubedrill.cluster.host import cpu
 
 
 @dataclass(frozen=True)

@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 from kubedrill.bench.figures import Figure, Reading, build_figure, compute_load
 from kubedrill.bench.user_commands import NAME, UserCommands
-from kubedrill.clusters import cluster
-from kubedrill.errors import KubedrillError
-from kubedrill.host import cpu
-from kubedrill.kube import checks
-from kubedrill.scenario import Scenario, runner, workload
-from kubedrill.scenario.lab import Lab
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.host import cpu
+from kubedrill.cluster.kube import checks
+from kubedrill.cluster.operate import cluster
+from kubedrill.drill.run import Scenario, runner, workload
+from kubedrill.drill.run.lab import Lab
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 # Seconds for which the drill only watches the cluster.
 _WATCH_SECONDS = 5

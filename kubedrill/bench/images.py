@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from kubedrill.bench.figures import Figure, Reading, build_figure, find_highest_load, time_call
-from kubedrill.host import cache, kubectl
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.scenario import workload
+from kubedrill.cluster.host import cache, kubectl
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.drill.run import workload
 from kubedrill.system import paths, shell
 
 GROUP = "images"

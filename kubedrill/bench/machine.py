@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import kubedrill
-from kubedrill.host import facts
-from kubedrill.host.docker import engine
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.host.docker import engine
 from kubedrill.system import version
 
 

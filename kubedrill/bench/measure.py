@@ -22,18 +22,18 @@ from kubedrill.bench.figures import (
     time_call,
 )
 from kubedrill.bench.user_commands import NAME, UserCommands
-from kubedrill.clusters.cluster import Platform
-from kubedrill.clusters.health import usage
-from kubedrill.config import spec
-from kubedrill.config.versions import DEFAULT
-from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.host import cpu
-from kubedrill.images import build
-from kubedrill.images.compiled import components
-from kubedrill.providers.base import Node
-from kubedrill.results import porcupine
+from kubedrill.cluster.config import spec
+from kubedrill.cluster.config.versions import DEFAULT
+from kubedrill.cluster.host import cpu
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.cluster.operate.health import usage
+from kubedrill.drill.results import porcupine
 from kubedrill.system import paths, python, shell, wait
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console
 
 
 class ClusterSize(NamedTuple):

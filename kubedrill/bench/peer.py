@@ -21,10 +21,10 @@ from kubedrill.bench.figures import (
     time_call,
 )
 from kubedrill.bench.user_commands import UserCommands
-from kubedrill.config.spec import did_you_mean
-from kubedrill.errors import InvalidSpec
-from kubedrill.images import build
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.images import build
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
 
 PEERS = ("kind",)
 DEFAULT_GROUPS = ("small", "large")

@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.bench.figures import Reading, time_call
-from kubedrill.clusters import down
-from kubedrill.clusters.cluster import Platform
-from kubedrill.errors import KubedrillError
-from kubedrill.providers.base import Node, Provider
+from kubedrill.cluster.nodes.base import Node, Provider
+from kubedrill.cluster.operate import down
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import paths, python, shell
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.locks import lock_briefly
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 # The name of the cluster that is measured.
 NAME = "bench"

@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from kubedrill.bench.figures import Figure, Reading, build_figure, time_call
 from kubedrill.bench.user_commands import NAME, UserCommands
-from kubedrill.results import run_files
-from kubedrill.results.run import Run, Step
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.run import Run, Step
 
 GROUP = "commands"
 _LIST_GOAL = "at most 300 ms"

@@ -6,7 +6,7 @@ import contextlib
 import os
 
 from kubedrill.cli.declaration import DefaultCluster
-from kubedrill.terminal.hints import CLUSTER_VARIABLE, DEFAULT_CLUSTER
+from kubedrill.system.terminal.hints import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
 def choose(rule: DefaultCluster) -> str | None:
@@ -30,9 +30,9 @@ def list_existing() -> list[str]:
 
     If Docker does not respond, return none. The command itself then reports the error.
     """
-    from kubedrill.clusters import cluster
-    from kubedrill.errors import KubedrillError
-    from kubedrill.terminal.console import Console
+    from kubedrill.cluster.operate import cluster
+    from kubedrill.system.errors import KubedrillError
+    from kubedrill.system.terminal.console import Console
 
     with contextlib.suppress(KubedrillError):
         return list(cluster.local_platform(Console()).provider.clusters())

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kubedrill.scenario import Scenario
+    from kubedrill.drill.run import Scenario
 
 
 def list_names(file: Path) -> list[str]:
@@ -25,7 +25,7 @@ def read_built_in() -> list[Scenario]:
 
     A file is imported unless it declares all its drills with literal values.
     """
-    from kubedrill.scenario import discovery
+    from kubedrill.drill.run import discovery
 
     drills = []
     for file in sorted(discovery.built_in_directory().glob("*.py")):
@@ -55,7 +55,7 @@ def _find_declarations(source: bytes) -> Iterator[tuple[ast.FunctionDef, ast.Cal
 
 def _build_outline(function: ast.FunctionDef, call: ast.Call) -> Scenario:
     """Return a drill with an empty body, or raise ValueError if its declaration is not literal."""
-    from kubedrill.scenario import scenario
+    from kubedrill.drill.run import scenario
 
     if len(function.decorator_list) > 1 or call.args:
         raise ValueError("another decorator may change the drill")

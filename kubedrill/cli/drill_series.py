@@ -12,21 +12,21 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cli import drill_summary
+from kubedrill.cli.drill_runs.pytest_plugin import DrillItem, get_request
 from kubedrill.cli.drill_summary import Summary
-from kubedrill.comparison import attempts, page, series, wording
-from kubedrill.comparison.series import RunSeries
-from kubedrill.judge import ranking
-from kubedrill.judge.ranking import Attempt
-from kubedrill.matrix import config as matrix
-from kubedrill.results import run_directories
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario import Scenario, discovery, runner
-from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.pytest_plugin import DrillItem, get_request
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.drill.comparison import attempts, page, series, wording
+from kubedrill.drill.comparison.series import RunSeries
+from kubedrill.drill.judge import ranking
+from kubedrill.drill.judge.ranking import Attempt
+from kubedrill.drill.nightly import config as matrix
+from kubedrill.drill.results import run_directories
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run import Scenario, discovery, runner
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console, several
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.terminal.console import Console, several
+from kubedrill.system.terminal.terminal_text import printable
 
 
 class SeriesSummary(Summary):

@@ -12,17 +12,17 @@ from typing import Any
 
 import pytest
 
-from kubedrill.errors import KubedrillError
-from kubedrill.judge.words import sentences
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.results.run import Run
-from kubedrill.scenario.output.mistakes import traced
-from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
+from kubedrill.cli.drill_runs.pytest_plugin import DrillInconclusive, DrillItem
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run.output.mistakes import traced
 from kubedrill.system import dry_run, live_line
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.masking.masks import SECRETS
-from kubedrill.terminal import tables
-from kubedrill.terminal.console import Console, several
+from kubedrill.system.terminal import tables
+from kubedrill.system.terminal.console import Console, several
 
 # The maximum length of a reason in the summary, in characters. The full reason is printed above the
 # summary, and is in the report.

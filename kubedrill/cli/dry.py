@@ -9,7 +9,7 @@ from typing import Any
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, Declaration
 from kubedrill.cli.exit_status import handle_errors
 from kubedrill.system import dry_run
-from kubedrill.terminal.hints import CLUSTER_VARIABLE, DEFAULT_CLUSTER
+from kubedrill.system.terminal.hints import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
 def run(
@@ -36,7 +36,7 @@ def run(
 
 @handle_errors
 def print_plan(change: str, details: Sequence[str]) -> None:
-    from kubedrill.terminal.console import Console
+    from kubedrill.system.terminal.console import Console
 
     console = Console()
     console.line(f"dry run, nothing was changed: this would {change}")

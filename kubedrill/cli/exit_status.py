@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from kubedrill.results import outcomes
+from kubedrill.drill.results import outcomes
 from kubedrill.system import endings, live_line
 
 # Collect garbage less often. A command mostly creates modules, which never become garbage, and the
@@ -44,7 +44,7 @@ def handle_errors(
         error_status = outcomes.EXIT_STATUS[outcomes.ERROR] if gives_verdict else 1
         with endings.raising_interrupts():
             try:
-                from kubedrill.terminal.console import mask_tracebacks
+                from kubedrill.system.terminal.console import mask_tracebacks
 
                 mask_tracebacks()
                 with live_line.enabled():
@@ -69,9 +69,9 @@ def handle_errors(
 
 def _print_known_error(error: Exception) -> bool:
     """Print an error that a user can act on. Return False for any other, which is likely a bug."""
-    from kubedrill.errors import KubedrillError
+    from kubedrill.system.errors import KubedrillError
     from kubedrill.system.system_errors import explain_error
-    from kubedrill.terminal.console import fail
+    from kubedrill.system.terminal.console import fail
 
     known = error if isinstance(error, KubedrillError) else None
     if isinstance(error, OSError | RuntimeError | MemoryError):

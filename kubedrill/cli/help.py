@@ -17,8 +17,8 @@ from invoke.tasks import Task
 
 from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask
-from kubedrill.results import outcomes
-from kubedrill.terminal.hints import CLUSTER_VARIABLE
+from kubedrill.drill.results import outcomes
+from kubedrill.system.terminal.hints import CLUSTER_VARIABLE
 
 # One entry of the help: the label of a flag or an argument, and its explanation.
 _Row = tuple[str, str]

@@ -16,9 +16,9 @@ from kubedrill.cli import arguments, habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import handle_errors
 from kubedrill.cli.invoke_flags import RefusedLine
-from kubedrill.errors import InvalidSpec
-from kubedrill.results import outcomes
+from kubedrill.drill.results import outcomes
 from kubedrill.system import endings
+from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.masking.controls import for_display
 
 
@@ -160,7 +160,7 @@ def print_version() -> None:
 
 @handle_errors
 def _print(text: str) -> None:
-    from kubedrill.terminal.console import raw
+    from kubedrill.system.terminal.console import raw
 
     raw(text)
 

@@ -16,7 +16,7 @@ from invoke.util import enable_logging
 from kubedrill.cli import default_cluster
 from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.task import CommandTask
-from kubedrill.errors import InvalidSpec
+from kubedrill.system.errors import InvalidSpec
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
 # Invoke. Each maps to the advice that is appended to its warning.
@@ -74,7 +74,7 @@ def _require_valid_config_flag(program: Program) -> None:
 def _warn_of_ineffective_flags(program: Program) -> None:
     for name, advice in _ADVICE_BY_INEFFECTIVE_FLAG.items():
         if program.args[name].value:
-            from kubedrill.terminal.console import note
+            from kubedrill.system.terminal.console import note
 
             note(f"Invoke's flag --{name} has no effect on kubedrill's commands{advice}")
 

@@ -55,7 +55,7 @@ def program() -> Program:
 def _print_completion_script(shell: str) -> None:
     """Print the tab completion script for a shell and exit. Invoke rejects an unknown shell."""
     from kubedrill.cli.completion.scripts import SCRIPTS
-    from kubedrill.terminal.console import raw
+    from kubedrill.system.terminal.console import raw
 
     if shell in SCRIPTS:
         raw(SCRIPTS[shell])
@@ -88,13 +88,13 @@ def _print_completions(line: str) -> None:
     from invoke.collection import Collection
 
     from kubedrill.cli.completion import candidates
-    from kubedrill.terminal.console import raw
+    from kubedrill.system.terminal.console import raw
 
     raw(candidates.respond_to_script(line, Collection.from_module(tasks()).tasks))
 
 
 def _print_status(*, as_json: bool) -> int:
     from kubedrill.cli.commands.status import status
-    from kubedrill.terminal.console import Console
+    from kubedrill.system.terminal.console import Console
 
     return status(Console(), name=None, as_json=as_json)

@@ -20,10 +20,10 @@ from kubedrill.cli.declaration import (
     InvalidDeclaration,
 )
 from kubedrill.cli.exit_status import handle_errors
-from kubedrill.terminal import command_line
+from kubedrill.system.terminal import command_line
 
 if TYPE_CHECKING:
-    from kubedrill.terminal.console import Console
+    from kubedrill.system.terminal.console import Console
 
 # The default value of --name, which `CommandTask` replaces by the chosen cluster. No cluster can
 # have this name.
@@ -275,6 +275,6 @@ def _find_problems_of_cluster(
 
 
 def console(show_commands: bool = False, *, verbose: bool = False) -> Console:
-    from kubedrill.terminal.console import Console
+    from kubedrill.system.terminal.console import Console
 
     return Console(show_commands=show_commands, verbose=verbose)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Collection, Iterator, Mapping
 
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
 
 

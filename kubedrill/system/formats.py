@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, TypeVar
 
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 
 KEY = "format"
 # A usual report has 50 kB, and a probe's samples have 3 MB for each hour.

@@ -12,8 +12,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill.errors import Busy
 from kubedrill.system import live_line, paths
+from kubedrill.system.errors import Busy
 
 # Seconds to wait for a short operation of another process.
 _TURN_SECONDS = 60

@@ -20,7 +20,7 @@ from concurrent.futures import Future as Future
 from concurrent.futures import as_completed as as_completed
 from typing import Any, ParamSpec, TypeVar
 
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 
 _DEFAULT_LIMIT = 16
 

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 # The local time in the name of a directory from `new_folder`.

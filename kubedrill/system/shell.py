@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
 
-from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import endings, live_line, locales, parallel
+from kubedrill.system.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system.redaction import without_logins
 
 # File descriptors.

@@ -9,8 +9,8 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.system import paths
+from kubedrill.system.errors import KubedrillError, MissingPrerequisite
 
 # Free space that a directory needs at least, for logs and locks.
 _MINIMUM_BYTES = 2**20

@@ -6,8 +6,8 @@ setup.py imports this module, so it must not depend on any third-party package.
 from __future__ import annotations
 
 import kubedrill
-from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import CommandFailed, MissingPrerequisite
 
 # The file in which setup.py records the commit of a wheel.
 COMMIT_FILE = "COMMIT"

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Generic, Protocol, TypeVar, cast
 
-from kubedrill.errors import Hopeless, KubedrillError, TimedOut
 from kubedrill.system import check_results, connection_errors, live_line
+from kubedrill.system.errors import Hopeless, KubedrillError, TimedOut
 
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds
 # before the end.

@@ -13,9 +13,9 @@ from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.support.wait import WebDriverWait
 
-from kubedrill.dashboard.hub import Hub
-from kubedrill.dashboard.server import Server
-from kubedrill.results import run as history
+from kubedrill.drill.results import run as history
+from kubedrill.learn.dashboard.hub import Hub
+from kubedrill.learn.dashboard.server import Server
 
 CHROMIUM = next(
     filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None

@@ -16,10 +16,10 @@ from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.support.wait import WebDriverWait
 
-from kubedrill import report
-from kubedrill.judge.words.requirement_sentences import name_target
-from kubedrill.results import run as history
-from kubedrill.results.run import Run
+from kubedrill.drill import report
+from kubedrill.drill.judge.words.requirement_sentences import name_target
+from kubedrill.drill.results import run as history
+from kubedrill.drill.results.run import Run
 
 CHROMIUM = next(
     filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None

@@ -12,7 +12,7 @@ import pytest
 import yaml
 from night_world import run_part
 
-from kubedrill.providers.docker.sdk import logins
+from kubedrill.cluster.nodes.docker.sdk import logins
 from kubedrill.system import paths, shell
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill.images.nodes import rootfs
+from kubedrill.cluster.images.nodes import rootfs
 from kubedrill.system import paths
 
 GITHUB = paths.repository() / ".github"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill.config import versions
+from kubedrill.cluster.config import versions
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 

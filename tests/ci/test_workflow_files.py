@@ -14,9 +14,9 @@ import yaml
 from filelock import FileLock
 
 from kubedrill.cli import main
-from kubedrill.host.go import go_toolchain
-from kubedrill.images.compiled import components
-from kubedrill.images.compiled.components import GoComponent
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.compiled.components import GoComponent
 from kubedrill.system import paths, shell
 
 ROOT = paths.repository()

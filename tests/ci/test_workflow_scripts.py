@@ -16,9 +16,9 @@ import report_demo
 import yaml
 from night_world import run_part, with_report
 
-from kubedrill.results import history as records
-from kubedrill.results import run_files
-from kubedrill.results.history import Record
+from kubedrill.drill.results import history as records
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.history import Record
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 

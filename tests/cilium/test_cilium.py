@@ -20,9 +20,9 @@ import debian_13
 import pytest
 import yaml
 
-from kubedrill.clusters import cluster
+from kubedrill.cluster.operate import cluster
 from kubedrill.system import shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cilium]
 VERSION = "1.20.6"

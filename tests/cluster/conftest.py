@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.clusters import cluster, down, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.host import facts
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.providers import speed
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes import speed
+from kubedrill.cluster.operate import cluster, down, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.system.terminal.console import Console
 
 
 @pytest.fixture(scope="session")

@@ -11,12 +11,12 @@ import pytest
 from place import HOST, Place, docker, fake, pods, vagrant
 
 from kubedrill.cli.commands import host
-from kubedrill.clusters.cluster import local_platform
-from kubedrill.clusters.down import down
-from kubedrill.config.node_settings import VMS
-from kubedrill.images.build import AUTO
-from kubedrill.providers.base import Node
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config.node_settings import VMS
+from kubedrill.cluster.images.build import AUTO
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import local_platform
+from kubedrill.cluster.operate.down import down
+from kubedrill.system.terminal.console import Console
 
 # What takes no boot of Linux but the first: the short part, a few minutes under software emulation.
 SHORT = ("TestNetwork", "TestRun", "TestFiles", "TestBoxWithoutKernel")

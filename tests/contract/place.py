@@ -11,27 +11,27 @@ from ipaddress import IPv4Network
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import cluster
-from kubedrill.clusters.container_images import load
-from kubedrill.clusters.up import up
-from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.host import facts
-from kubedrill.host.docker.capabilities import missing_docker_capabilities
-from kubedrill.images import build
-from kubedrill.images.compiled import components
-from kubedrill.images.nodes import pod_image, rootfs, vagrant_box
-from kubedrill.kube import network
-from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Provider, Role
-from kubedrill.providers.docker import labels
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.docker.provider import DockerProvider
-from kubedrill.providers.kubernetes.host_cluster import HostCluster
-from kubedrill.providers.kubernetes.provider import KubernetesProvider
-from kubedrill.providers.vagrant.provider import VagrantProvider
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.host.docker.capabilities import missing_docker_capabilities
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.nodes import pod_image, rootfs, vagrant_box
+from kubedrill.cluster.kube import network
+from kubedrill.cluster.nodes.base import NetworkSpec, Node, NodeSpec, Provider, Role
+from kubedrill.cluster.nodes.docker import labels
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.nodes.docker.provider import DockerProvider
+from kubedrill.cluster.nodes.kubernetes.host_cluster import HostCluster
+from kubedrill.cluster.nodes.kubernetes.provider import KubernetesProvider
+from kubedrill.cluster.nodes.vagrant.provider import VagrantProvider
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.container_images import load
+from kubedrill.cluster.operate.up import up
 from kubedrill.system import paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 # The cluster whose pods are nodes.
 HOST = "contract-host"

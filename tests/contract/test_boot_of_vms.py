@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 from place import Place
 
-from kubedrill.errors import KubedrillError
-from kubedrill.host.vms import libvirtd
-from kubedrill.images.compiled import components
-from kubedrill.images.nodes import box_kernel, rootfs, vagrant_box
-from kubedrill.providers.vagrant.serial_console import BootStopped
-from kubedrill.providers.vagrant.virsh import Virsh
+from kubedrill.cluster.host.vms import libvirtd
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.nodes import box_kernel, rootfs, vagrant_box
+from kubedrill.cluster.nodes.vagrant.serial_console import BootStopped
+from kubedrill.cluster.nodes.vagrant.virsh import Virsh
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import KubedrillError
 
 pytestmark = pytest.mark.parametrize(
     "place", [pytest.param("vagrant", marks=pytest.mark.vagrant)], indirect=True

@@ -10,9 +10,9 @@ import pytest
 from place import Place, booted, docker
 from test_provider import TestFiles, TestRun  # noqa: F401 (collected here again, with the fixtures below)
 
-from kubedrill.errors import NotFound
-from kubedrill.providers.base import File, Node
+from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.system import parallel
+from kubedrill.system.errors import NotFound
 from kubedrill.system.wait import until
 
 # Those that are kept in a container.

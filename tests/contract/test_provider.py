@@ -12,9 +12,9 @@ import pytest
 from place import Place, booted
 from tars import tar_names
 
-from kubedrill.clusters.health import logs
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
-from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
+from kubedrill.cluster.nodes.base import File, NetworkSpec, Node, NodeSpec
+from kubedrill.cluster.operate.health import logs
+from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.system.wait import until
 
 ODD = [

@@ -9,14 +9,21 @@ from dataclasses import replace
 import pytest
 from place import Place, booted
 
-from kubedrill.clusters import checkpoints, lifecycle
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import logs
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.providers.base import CheckpointStore, DiskKeeper, File, NetworkSpec, Node, Resizable
-from kubedrill.providers.metadata import JOINED_MARKER_FILE
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.nodes.base import (
+    CheckpointStore,
+    DiskKeeper,
+    File,
+    NetworkSpec,
+    Node,
+    Resizable,
+)
+from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE
+from kubedrill.cluster.operate import checkpoints, lifecycle
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import logs
+from kubedrill.system.errors import KubedrillError, NotFound
+from kubedrill.system.terminal.console import Console
 
 ETC, VAR, NEW = "/etc/contract/kept", "/var/lib/contract/kept", "/etc/contract/new"
 

@@ -1,7 +1,7 @@
 """Objects as the API returns them after `kubectl apply`, once all pods are ready.
 
 The defaults are those of pkg/apis/{core,apps}/v1/defaults.go in Kubernetes. This file shares no
-code with kubedrill/application/api_server/defaults.py, which it checks.
+code with kubedrill/cluster/manifests/api_server/defaults.py, which it checks.
 """
 
 from __future__ import annotations

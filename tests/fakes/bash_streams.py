@@ -12,7 +12,7 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kubedrill.providers.docker.commands.shells import SHELL
+from kubedrill.cluster.nodes.docker.commands.shells import SHELL
 from kubedrill.system import shell
 
 

@@ -14,13 +14,13 @@ import pytest
 
 from kubedrill.bench import application, measure, user_commands
 from kubedrill.bench.user_commands import UserCommands
-from kubedrill.errors import CommandFailed
-from kubedrill.host import cpu
-from kubedrill.host.cpu import CpuTime
-from kubedrill.providers import text_files
+from kubedrill.cluster.host import cpu
+from kubedrill.cluster.host.cpu import CpuTime
+from kubedrill.cluster.nodes import text_files
 from kubedrill.system import paths, python, shell
+from kubedrill.system.errors import CommandFailed
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 OK = Result(0, "", "")
 

@@ -16,17 +16,17 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from programs import phases
 
-from kubedrill.bootstrap import kubeadm_config
-from kubedrill.bootstrap.bringup import BringUp
-from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import KubedrillError
-from kubedrill.kube import client
-from kubedrill.kube.environment import Environment
-from kubedrill.kube.network import Addresses
-from kubedrill.providers.base import NetworkSpec
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube import client
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.kube.network import Addresses
+from kubedrill.cluster.kubeadm import kubeadm_config
+from kubedrill.cluster.kubeadm.bringup import BringUp
+from kubedrill.cluster.kubeadm.node_specs import NodeImages
+from kubedrill.cluster.nodes.base import NetworkSpec
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 MACHINE = kubeadm_config.NodeFacts(cgroup=2, etcd_tag=None, dns_tag=None)
 MADE = NodeImages("kubedrill/node:x", {"v1.37.2": "a-store"}, "flannel:x", MACHINE, ("192.0.2.53",))

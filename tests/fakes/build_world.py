@@ -10,24 +10,24 @@ from typing import Any, cast
 
 import pytest
 
-from kubedrill.config import parts, versions
-from kubedrill.errors import BuildFailed, MissingPrerequisite
-from kubedrill.host import processor
-from kubedrill.host.go import go_toolchain
-from kubedrill.images import build
-from kubedrill.images.builder import Builder
-from kubedrill.images.compiled import components, kubernetes_modules
-from kubedrill.images.nodes import node_image, rootfs, store
-from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.images.prebuilt import (
+from kubedrill.cluster.config import parts, versions
+from kubedrill.cluster.host import processor
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.builder import Builder
+from kubedrill.cluster.images.compiled import components, kubernetes_modules
+from kubedrill.cluster.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.images.nodes.bundle import Bundle
+from kubedrill.cluster.images.prebuilt import (
     conda_forge,
     debian_programs,
     official_downloads,
     official_packages,
 )
-from kubedrill.images.saved import loaded
-from kubedrill.images.selection import bases
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.images.saved import loaded
+from kubedrill.cluster.images.selection import bases
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.system.errors import BuildFailed, MissingPrerequisite
 
 SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
 UBUNTU = rootfs.Suite("ubuntu", "noble", "", "a test", "ubuntu:24.04")

@@ -11,13 +11,13 @@ from fake_kubernetes import FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import cluster, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.access import kubeconfig
-from kubedrill.kube.environment import Environment
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.operate import cluster, up
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 
 class World:

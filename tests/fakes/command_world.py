@@ -21,33 +21,33 @@ from fake_kubernetes import OK, FakeApi
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine
 
-from kubedrill.addons import manager
+from kubedrill.apps.rehearsal.install import site
 from kubedrill.bench import machine as bench_machine
 from kubedrill.bench import measure
 from kubedrill.cli import main
 from kubedrill.cli.commands import host
 from kubedrill.cli.drill_runs import child
-from kubedrill.clusters import cluster
-from kubedrill.clusters.data import volatile
-from kubedrill.clusters.health import certificates
-from kubedrill.course import practice, study
-from kubedrill.dashboard.feed import Feed
-from kubedrill.faults.model import Power
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.host import doctor, kubectl, setup
-from kubedrill.images import build
-from kubedrill.images.build import Built
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import pod_image
-from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.images.saved import saving
-from kubedrill.rehearsal.install import site
-from kubedrill.remote import cluster as foreign
-from kubedrill.scenario import runner
+from kubedrill.cluster.host import doctor, kubectl, setup
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.build import Built
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import pod_image
+from kubedrill.cluster.images.nodes.bundle import Bundle
+from kubedrill.cluster.images.saved import saving
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.data import volatile
+from kubedrill.cluster.operate.health import certificates
+from kubedrill.drill.faults.model import Power
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import runner
+from kubedrill.learn.addons import manager
+from kubedrill.learn.course import practice, study
+from kubedrill.learn.dashboard.feed import Feed
+from kubedrill.production.shared import cluster as foreign
 from kubedrill.system import dry_run, locks, paths, shell
 from kubedrill.system.shell import Result, TerminalExit
-from kubedrill.terminal.hints import CLUSTER_VARIABLE
+from kubedrill.system.terminal.hints import CLUSTER_VARIABLE
 
 STATES = (
     "missing",

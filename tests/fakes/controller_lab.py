@@ -9,15 +9,15 @@ from typing import Any
 
 import pytest
 
-from kubedrill.errors import TimedOut
-from kubedrill.judge.load import Excuse
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube.client import PodSnapshot
-from kubedrill.results.run import Requirement
-from kubedrill.scenario.controllers import controller_check, leaders, workloads
-from kubedrill.scenario.controllers.api_requests import ApiRequest
-from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.controllers.workloads import ContainerRun
+from kubedrill.cluster.kube.client import PodSnapshot
+from kubedrill.drill.judge.load import Excuse
+from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.results.run import Requirement
+from kubedrill.drill.run.controllers import controller_check, leaders, workloads
+from kubedrill.drill.run.controllers.api_requests import ApiRequest
+from kubedrill.drill.run.controllers.demands import ControllerDemands
+from kubedrill.drill.run.controllers.workloads import ContainerRun
+from kubedrill.system.errors import TimedOut
 
 FIRST, SECOND = "shop/mirror-1", "shop/mirror-2"
 DNS = "kube-system/coredns-1"

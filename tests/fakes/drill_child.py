@@ -11,11 +11,11 @@ import pytest
 from kubedrill.cli.commands import scenario
 from kubedrill.cli.drill_runs import child
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import shell
 from kubedrill.system.shell import TerminalExit
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 
 class FakeChild:

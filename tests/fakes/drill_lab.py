@@ -8,12 +8,12 @@ from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 from typing import Any
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.endpoints.running import ApiEndpoint
-from kubedrill.faults.model import Target
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.providers.base import Node
-from kubedrill.scenario.lab import Lab
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.model import Target
+from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.run.lab import Lab
+from kubedrill.production.endpoint.running import ApiEndpoint
 
 # What a drill calls without a result.
 SILENT = re.compile(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from kubedrill.judge import outages
-from kubedrill.judge import requirements as rules
-from kubedrill.judge.limits import DOWNTIME, RequestLimit
-from kubedrill.results.run import ProbeInfo, Requirement, Sample, Window
+from kubedrill.drill.judge import outages
+from kubedrill.drill.judge import requirements as rules
+from kubedrill.drill.judge.limits import DOWNTIME, RequestLimit
+from kubedrill.drill.results.run import ProbeInfo, Requirement, Sample, Window
 
 
 def require(

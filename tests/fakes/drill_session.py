@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from kubedrill.errors import BuildFailed, KubedrillError, MissingPrerequisite
-from kubedrill.faults.errors import Unsupported
-from kubedrill.faults.needs import Lack
-from kubedrill.scenario import Scenario, pool, runner
-from kubedrill.terminal.console import Console
+from kubedrill.drill.faults.errors import Unsupported
+from kubedrill.drill.faults.needs import Lack
+from kubedrill.drill.run import Scenario, pool, runner
+from kubedrill.system.errors import BuildFailed, KubedrillError, MissingPrerequisite
+from kubedrill.system.terminal.console import Console
 
-HEADER = "from kubedrill.scenario import scenario\n"
+HEADER = "from kubedrill.drill.run import scenario\n"
 
 
 def drills(**titles: str) -> str:

@@ -7,7 +7,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from kubedrill.endpoints import causes, directory, layout
+from kubedrill.production.endpoint import causes, directory, layout
 
 
 def list_advice(setup: str) -> list[str]:

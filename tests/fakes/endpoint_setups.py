@@ -9,7 +9,7 @@ from pathlib import Path
 
 import endpoint_advice
 
-from kubedrill.endpoints.directory import SHIPPED
+from kubedrill.production.endpoint.directory import SHIPPED
 
 _QUICK = [
     ("**/keepalived.conf", "interval 3", "interval 1"),

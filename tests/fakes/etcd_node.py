@@ -11,11 +11,11 @@ from pathlib import Path
 
 import kubeadm_manifests
 
-from kubedrill.errors import CommandFailed
-from kubedrill.faults.model import Command, Together
-from kubedrill.faults.undo.steps import FaultStep, NotYet
-from kubedrill.providers import text_files
+from kubedrill.cluster.nodes import text_files
+from kubedrill.drill.faults.model import Command, Together
+from kubedrill.drill.faults.undo.steps import FaultStep, NotYet
 from kubedrill.system import shell
+from kubedrill.system.errors import CommandFailed
 
 ONE, TWO, THREE = (f"lab-control-plane-{number}" for number in (1, 2, 3))
 # etcdctl and etcdutl as far as the scripts use them. The last word of --endpoints is who is asked,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kubedrill import api
 from kubedrill.api import Fault
-from kubedrill.faults.targets import ServiceAddresses
+from kubedrill.drill.faults.targets import ServiceAddresses
 
 FILES = (("a.yaml", "kind: List\n"),)
 PLANES = ("control-plane-1", "control-plane-2", "control-plane-3")

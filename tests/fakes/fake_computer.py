@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.host.clock import ClockReading
+from kubedrill.cluster.host.clock import ClockReading
 
 
 class Computer:

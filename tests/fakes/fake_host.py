@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.clusters import cluster, surroundings
-from kubedrill.clusters.node_builds import NodeBuilds
-from kubedrill.host import bridge_filter, facts
-from kubedrill.host.docker.docker_host import DockerHost
-from kubedrill.images.build import Built
-from kubedrill.images.nodes.store import Store
-from kubedrill.kube.environment import Environment
+from kubedrill.cluster.host import bridge_filter, facts
+from kubedrill.cluster.host.docker.docker_host import DockerHost
+from kubedrill.cluster.images.build import Built
+from kubedrill.cluster.images.nodes.store import Store
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.operate import cluster, surroundings
+from kubedrill.cluster.operate.node_builds import NodeBuilds
 from kubedrill.system import dry_run
 
 STORE = Store("a-store", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())

@@ -15,8 +15,13 @@ from fake_node import Call, FakeNode, Stored
 from fake_provider import FakeProvider
 from programs import commands, phases
 
-from kubedrill.bootstrap.kubeadm_config import Secrets
-from kubedrill.kube.client import ApiUnavailable, ClusterSnapshot, NodeSnapshot, WorkloadSnapshot
+from kubedrill.cluster.kube.client import (
+    ApiUnavailable,
+    ClusterSnapshot,
+    NodeSnapshot,
+    WorkloadSnapshot,
+)
+from kubedrill.cluster.kubeadm.kubeadm_config import Secrets
 from kubedrill.system.shell import Result
 
 KEYS = Secrets("s3cret.token0123456789ab", "deadbeef" * 8)

@@ -15,10 +15,10 @@ import kubeadm_manifests
 import programs
 import yaml
 
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
-from kubedrill.providers import text_files
-from kubedrill.providers.base import File, NodeSpec, Role, State
+from kubedrill.cluster.nodes import text_files
+from kubedrill.cluster.nodes.base import File, NodeSpec, Role, State
 from kubedrill.system import shell
+from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.system.shell import Result, format_command_line
 
 if TYPE_CHECKING:  # the provider is made of this module

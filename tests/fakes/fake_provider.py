@@ -15,16 +15,16 @@ from typing import Any
 from fake_host import FakeHost
 from fake_node import FakeNode, Script, Stored, succeeds
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube.components.static_pods import STATIC_PODS
-from kubedrill.kube.environment import REAL, Environment
-from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.docker.provider import STORES
-from kubedrill.providers.metadata import JOINED_MARKER_FILE
-from kubedrill.providers.record import RESTORING
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.components.static_pods import STATIC_PODS
+from kubedrill.cluster.kube.environment import REAL, Environment
+from kubedrill.cluster.nodes.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.nodes.docker.provider import STORES
+from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE
+from kubedrill.cluster.nodes.record import RESTORING
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.system.errors import KubedrillError, NotFound
 
 
 @dataclass(frozen=True)

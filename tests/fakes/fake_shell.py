@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from kubedrill.errors import CommandFailed
 from kubedrill.system import shell
+from kubedrill.system.errors import CommandFailed
 from kubedrill.system.shell import Result
 
 

@@ -12,9 +12,9 @@ import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.faults import perform
-from kubedrill.faults.injection import inject
-from kubedrill.faults.model import (
+from kubedrill.drill.faults import perform
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.model import (
     Action,
     Check,
     Fault,
@@ -24,8 +24,8 @@ from kubedrill.faults.model import (
     parse_checks,
     to_data,
 )
-from kubedrill.faults.network import DropForward
-from kubedrill.faults.undo.journal import Journal
+from kubedrill.drill.faults.network import DropForward
+from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

@@ -9,8 +9,8 @@ from typing import Any
 import programs
 import yaml
 
-from kubedrill.errors import CommandFailed
-from kubedrill.kube.objects import Object
+from kubedrill.cluster.kube.objects import Object
+from kubedrill.system.errors import CommandFailed
 from kubedrill.system.shell import Result
 
 PLANE = {

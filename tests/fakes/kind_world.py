@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from kubedrill.bench.kind import config, image
-from kubedrill.errors import NotFound
-from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, WorkloadSnapshot
+from kubedrill.cluster.kube.client import ClusterSnapshot, NodeSnapshot, WorkloadSnapshot
+from kubedrill.system.errors import NotFound
 from kubedrill.system.shell import Result
 
 IMAGE = config.KindImage("kubedrill/kind-node:1", "3.7.3", "v1.15.0", "flannel:1")

@@ -9,7 +9,7 @@ import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.results.run import Run
+from kubedrill.drill.results.run import Run
 
 FOLDER = Path(__file__).parents[1] / "data" / "applications"
 TRUTH = tomllib.loads((FOLDER / "truth.toml").read_text())

@@ -6,7 +6,7 @@ import base64
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kubedrill.kube.components.static_pods import STATIC_PODS
+from kubedrill.cluster.kube.components.static_pods import STATIC_PODS
 from kubedrill.system.shell import Result
 
 _DATA = Path(__file__).parent.parent / "data" / "static_pods"

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill.kube.access import kubeconfig_lock
+from kubedrill.cluster.kube.access import kubeconfig_lock
 
 SERVER = "https://127.0.0.1:16443"
 ADMIN = """\

@@ -15,24 +15,24 @@ from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.node.processes import StopUnit
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.judge import outages
-from kubedrill.judge.writes import WritesCheck
-from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
-from kubedrill.kube.environment import Environment
-from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
-from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.output.narrator import Narrator
-from kubedrill.scenario.recording.pod_watch import PodWatch
-from kubedrill.scenario.recording.recorder import HistoryRecorder, ServiceSelector
-from kubedrill.scenario.sampling.monitor import Monitor
-from kubedrill.scenario.sampling.wait_log import WaitLog
+from kubedrill.cluster.config.node_settings import CONTROL_PLANE_TAINT
+from kubedrill.cluster.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.node.processes import StopUnit
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.judge import outages
+from kubedrill.drill.judge.writes import WritesCheck
+from kubedrill.drill.results.linearizability import Judgement
+from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.output.narrator import Narrator
+from kubedrill.drill.run.recording.pod_watch import PodWatch
+from kubedrill.drill.run.recording.recorder import HistoryRecorder, ServiceSelector
+from kubedrill.drill.run.sampling.monitor import Monitor
+from kubedrill.drill.run.sampling.wait_log import WaitLog
 from kubedrill.system import wait
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
 
 OK = Result(0, "", "")

@@ -6,10 +6,10 @@ from typing import Any
 
 import yaml
 
-from kubedrill.application import objects
-from kubedrill.application.api_server import defaults
-from kubedrill.application.sources.files import ManifestFile
-from kubedrill.application.workloads import Inventory
+from kubedrill.cluster.manifests import objects
+from kubedrill.cluster.manifests.api_server import defaults
+from kubedrill.cluster.manifests.sources.files import ManifestFile
+from kubedrill.cluster.manifests.workloads import Inventory
 
 
 def read_as_file(*items: dict[str, Any], namespace: str = "") -> Inventory:

@@ -16,18 +16,18 @@ from fake_provider import FakeProvider
 from lab_world import Clock
 from remote_world import FakeLogin, foreign
 
-from kubedrill.errors import KubedrillError
-from kubedrill.host.clock import RunClock
-from kubedrill.host.cpu import CpuLog, CpuTime
-from kubedrill.kube.environment import Environment
-from kubedrill.probes.in_pod import POD_LOGS_DIRECTORY
-from kubedrill.probes.manifest import NAMESPACE
-from kubedrill.probes.write import ApiWrite
-from kubedrill.results.run import ProbeInfo
-from kubedrill.scenario.other_clusters.remote_monitor import RemoteMonitor
-from kubedrill.scenario.sampling.instruments import Instruments
-from kubedrill.scenario.sampling.monitor import POD, Monitor
-from kubedrill.scenario.sampling.wait_log import WaitLog
+from kubedrill.cluster.host.clock import RunClock
+from kubedrill.cluster.host.cpu import CpuLog, CpuTime
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.drill.probes.in_pod import POD_LOGS_DIRECTORY
+from kubedrill.drill.probes.manifest import NAMESPACE
+from kubedrill.drill.probes.write import ApiWrite
+from kubedrill.drill.results.run import ProbeInfo
+from kubedrill.drill.run.sampling.instruments import Instruments
+from kubedrill.drill.run.sampling.monitor import POD, Monitor
+from kubedrill.drill.run.sampling.wait_log import WaitLog
+from kubedrill.production.shared.drills.remote_monitor import RemoteMonitor
+from kubedrill.system.errors import KubedrillError
 
 CORES = 4
 

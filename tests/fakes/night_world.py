@@ -9,15 +9,15 @@ from pathlib import Path
 
 import report_demo
 
-from kubedrill import report
 from kubedrill.cli.commands import matrix_night
 from kubedrill.cli.commands.matrix_night import PartRequest
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.results import run_files
-from kubedrill.results.nights import NightCell, NightPlan
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.drill import report
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.nights import NightCell, NightPlan
+from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 # The job of a cell is its version, so shard 1/2 is 1.33, and 2/2 is 1.34.
 PLAN = NightPlan(

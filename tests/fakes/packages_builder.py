@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kubedrill.images.builder import Builder
-from kubedrill.images.nodes.rootfs import Suite
-from kubedrill.images.selection import sources
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.images.builder import Builder
+from kubedrill.cluster.images.nodes.rootfs import Suite
+from kubedrill.cluster.images.selection import sources
+from kubedrill.cluster.nodes.docker.docker_client import Docker
 
 
 def make_builder(

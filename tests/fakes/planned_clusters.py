@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.scenario import Scenario, discovery
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.drill.run import Scenario, discovery
 
 
 def find_drill(name: str) -> Scenario:

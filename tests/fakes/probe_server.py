@@ -18,12 +18,12 @@ from typing import Any
 import pytest
 from kubeconfigs import login
 
-from kubedrill.judge import outages
-from kubedrill.probes.access import Access, access
-from kubedrill.probes.base import Probe
-from kubedrill.probes.manifest import READ_CONFIG_MAP
-from kubedrill.probes.sampler import RunPace, Sampler
-from kubedrill.results.run import Outcome, ProbeInfo
+from kubedrill.drill.judge import outages
+from kubedrill.drill.probes.access import Access, access
+from kubedrill.drill.probes.base import Probe
+from kubedrill.drill.probes.manifest import READ_CONFIG_MAP
+from kubedrill.drill.probes.sampler import RunPace, Sampler
+from kubedrill.drill.results.run import Outcome, ProbeInfo
 from kubedrill.system import shell
 
 # Seconds for what must come, however busy the machine is; and for what must not.

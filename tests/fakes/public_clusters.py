@@ -11,8 +11,8 @@ from typing import Any
 import yaml
 from source_cluster import SourceCluster
 
+from kubedrill.cluster.twin.components import computed, node_agents, static_pods
 from kubedrill.system.paths import repository
-from kubedrill.twin.components import computed, node_agents, static_pods
 
 _DIRECTORY = repository() / "tests" / "data" / "twin" / "public"
 NAMES = sorted(file.stem for file in _DIRECTORY.glob("*.yaml"))

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from tars import tar_bytes
 
-from kubedrill.host import processor
-from kubedrill.images.formats import oci
+from kubedrill.cluster.host import processor
+from kubedrill.cluster.images.formats import oci
 
 Entry = tuple[tarfile.TarInfo, bytes]
 _BIND_LOW_PORTS = struct.pack("<5I", 0x02000001, 1 << 10, 0, 0, 0).decode(

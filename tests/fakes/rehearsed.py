@@ -8,13 +8,8 @@ from typing import Any
 import yaml
 from shop_objects import BARE, SERVICE, deployment
 
-from kubedrill.application.objects import objects
-from kubedrill.application.sources.files import ManifestFile
-from kubedrill.judge import outages
-from kubedrill.judge.verdict import Ending
-from kubedrill.probes import own_service
-from kubedrill.rehearsal.event_kinds import EventKind
-from kubedrill.rehearsal.evidence import (
+from kubedrill.apps.rehearsal.event_kinds import EventKind
+from kubedrill.apps.rehearsal.evidence import (
     Conditions,
     EventPart,
     Evidence,
@@ -25,14 +20,19 @@ from kubedrill.rehearsal.evidence import (
     TableRow,
     UserLimits,
 )
-from kubedrill.rehearsal.judge import verdict
-from kubedrill.rehearsal.plan import given_limits
-from kubedrill.rehearsal.plan.manifests import Manifests
-from kubedrill.rehearsal.plan.rows import Rows
-from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.results.old_rehearsals import upgrade_cell
-from kubedrill.results.run import Cell, ProbeInfo, Run, Sample
-from kubedrill.results.run_files import from_json
+from kubedrill.apps.rehearsal.judge import verdict
+from kubedrill.apps.rehearsal.plan import given_limits
+from kubedrill.apps.rehearsal.plan.manifests import Manifests
+from kubedrill.apps.rehearsal.plan.rows import Rows
+from kubedrill.apps.rehearsal.play.events import EVENTS
+from kubedrill.cluster.manifests.objects import objects
+from kubedrill.cluster.manifests.sources.files import ManifestFile
+from kubedrill.drill.judge import outages
+from kubedrill.drill.judge.verdict import Ending
+from kubedrill.drill.probes import own_service
+from kubedrill.drill.results.old_rehearsals import upgrade_cell
+from kubedrill.drill.results.run import Cell, ProbeInfo, Run, Sample
+from kubedrill.drill.results.run_files import from_json
 
 CART = "shop/cart"
 DB = "shop/db"

@@ -8,10 +8,10 @@ from pathlib import Path
 import programs
 from lab_world import FakeKube, fake_environment
 
-from kubedrill.errors import CommandFailed
-from kubedrill.kube.environment import Environment
-from kubedrill.remote.cluster import ForeignCluster, ForeignNode, ForeignSpec
-from kubedrill.remote.login import Login
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.production.shared.cluster import ForeignCluster, ForeignNode, ForeignSpec
+from kubedrill.production.shared.login import Login
+from kubedrill.system.errors import CommandFailed
 from kubedrill.system.shell import Result
 
 SERVER = "https://shop.example"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from ipaddress import IPv4Network
 
-from kubedrill.bootstrap.kubeadm_config import NodeFacts, Secrets
-from kubedrill.kube.network import Addresses
+from kubedrill.cluster.kube.network import Addresses
+from kubedrill.cluster.kubeadm.kubeadm_config import NodeFacts, Secrets
 
 Golden = Callable[[str, str], None]
 

@@ -13,10 +13,10 @@ from typing import Any
 
 from drill_limits import require_downtime
 
-from kubedrill.judge import outages as availability
-from kubedrill.judge import verdict as run_verdict
-from kubedrill.judge.words import notes
-from kubedrill.results.run import (
+from kubedrill.drill.judge import outages as availability
+from kubedrill.drill.judge import verdict as run_verdict
+from kubedrill.drill.judge.words import notes
+from kubedrill.drill.results.run import (
     Cell,
     ClusterEvent,
     FaultSpan,

@@ -15,19 +15,19 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from lab_world import fake_environment, snapshot_nodes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.node.processes import StopUnit
-from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot
-from kubedrill.results import run_files
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Run, Sample
-from kubedrill.scenario import Scenario, runner, workload
-from kubedrill.scenario.caretaker import Caretaker
-from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.recording.recorder import HistoryRecorder
-from kubedrill.scenario.sampling.wait_log import WaitLog
+from kubedrill.cluster.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.node.processes import StopUnit
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Run, Sample
+from kubedrill.drill.run import Scenario, runner, workload
+from kubedrill.drill.run.caretaker import Caretaker
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.recording.recorder import HistoryRecorder
+from kubedrill.drill.run.sampling.wait_log import WaitLog
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 OK = Result(0, "", "")
 KUBELET = StopUnit("worker-1", "kubelet")

@@ -28,28 +28,33 @@ from lab_world import Clock, fake_environment, snapshot_nodes
 from run_world import OK, World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, Runbook
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.endpoints.layout import Host, Layout
-from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource
-from kubedrill.errors import NotFound
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.clock import ClockReading, RunClock
-from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.images.nodes.store import Store
-from kubedrill.judge.writes import WritesCheck
-from kubedrill.kube.client import ApiUnavailable
-from kubedrill.kube.network import Addresses
-from kubedrill.kube.snapshots import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
-from kubedrill.providers.base import File, NodeSpec
-from kubedrill.providers.docker.provider import STORES
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Run, Sample
-from kubedrill.runbooks import manifests
-from kubedrill.runbooks.preparation import HOME
-from kubedrill.runbooks.tools import RunbookTools
-from kubedrill.runbooks.upgrades.offer import UpgradeOffer
-from kubedrill.scenario.caretaker import Caretaker
-from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.cluster.host.clock import ClockReading, RunClock
+from kubedrill.cluster.images.nodes.bundle import Bundle
+from kubedrill.cluster.images.nodes.store import Store
+from kubedrill.cluster.kube.client import ApiUnavailable
+from kubedrill.cluster.kube.network import Addresses
+from kubedrill.cluster.kube.snapshots import (
+    ClusterSnapshot,
+    NodeSnapshot,
+    PodSnapshot,
+    WorkloadSnapshot,
+)
+from kubedrill.cluster.nodes.base import File, NodeSpec
+from kubedrill.cluster.nodes.docker.provider import STORES
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.judge.writes import WritesCheck
+from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Restored, Run, Sample
+from kubedrill.drill.run.caretaker import Caretaker
+from kubedrill.drill.run.output.narrator import Narrator
+from kubedrill.production.endpoint.layout import Host, Layout
+from kubedrill.production.endpoint.syntax import MAIN_FILES, ConfigSource
+from kubedrill.production.runbook import manifests
+from kubedrill.production.runbook.preparation import HOME
+from kubedrill.production.runbook.tools import RunbookTools
+from kubedrill.production.runbook.upgrades.offer import UpgradeOffer
 from kubedrill.system import live_line
+from kubedrill.system.errors import NotFound
 from kubedrill.system.shell import Result
 
 OLD = "1.33.4"

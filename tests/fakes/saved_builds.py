@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import asdict
 from pathlib import Path
 
-from kubedrill.host import processor
-from kubedrill.images.build import Built
-from kubedrill.images.nodes.store import Store
-from kubedrill.images.saved import loaded, saved_build
-from kubedrill.images.saved.saved_build import Description
+from kubedrill.cluster.host import processor
+from kubedrill.cluster.images.build import Built
+from kubedrill.cluster.images.nodes.store import Store
+from kubedrill.cluster.images.saved import loaded, saved_build
+from kubedrill.cluster.images.saved.saved_build import Description
 
 
 def built(node_image: str, volume: str, kubernetes: str = "v1.34.3") -> Built:

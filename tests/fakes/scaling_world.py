@@ -13,14 +13,14 @@ from fake_kubernetes import OK, FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.membership import scaling
-from kubedrill.config.spec import load_mapping
-from kubedrill.kube.components import loadbalancer
-from kubedrill.kube.environment import Environment
+from kubedrill.cluster.config.spec import load_mapping
+from kubedrill.cluster.kube.components import loadbalancer
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.operate import up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.membership import scaling
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 CHANGES = (("systemctl", "reload-or-restart"), ("systemctl", "restart"), ("kubectl", "drain"))
 CONFIGURATION = """\

@@ -17,34 +17,34 @@ import pytest
 import yaml
 
 from kubedrill.api import Drain, FreezePod, KillNode, NodeSnapshot, Partition
-from kubedrill.clusters.data import node_data
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import TimedOut
-from kubedrill.faults.needs import TRIALS
-from kubedrill.faults.service_down import ServiceDown
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.firewall import service as firewall
-from kubedrill.host.cpu import CpuLog
-from kubedrill.judge import outages
-from kubedrill.judge.findings import omissions
-from kubedrill.judge.verdict import Ending, Inconclusive, Unmet
-from kubedrill.providers.base import File
-from kubedrill.rehearsal import steps
-from kubedrill.rehearsal.install import adjustments
-from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
-from kubedrill.rehearsal.install.site import Site
-from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import pod_history
-from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.report import junit
-from kubedrill.results import run_files
-from kubedrill.results.observed import ClusterHistory
-from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample
-from kubedrill.scenario import Scenario, runner
-from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.lab import Lab
+from kubedrill.apps.rehearsal import steps
+from kubedrill.apps.rehearsal.install import adjustments
+from kubedrill.apps.rehearsal.install.fitting import CONTROL_PLANE
+from kubedrill.apps.rehearsal.install.site import Site
+from kubedrill.apps.rehearsal.plan.settings import Settings
+from kubedrill.apps.rehearsal.play import pod_history
+from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.firewall import service as firewall
+from kubedrill.cluster.host.cpu import CpuLog
+from kubedrill.cluster.nodes.base import File
+from kubedrill.cluster.operate.data import node_data
+from kubedrill.drill.faults.needs import TRIALS
+from kubedrill.drill.faults.service_down import ServiceDown
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.judge import outages
+from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.verdict import Ending, Inconclusive, Unmet
+from kubedrill.drill.report import junit
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.observed import ClusterHistory
+from kubedrill.drill.results.run import ProbeInfo, Requirement, Run, Sample
+from kubedrill.drill.run import Scenario, runner
+from kubedrill.drill.run.controllers.demands import ControllerDemands
+from kubedrill.drill.run.lab import Lab
 from kubedrill.system import shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import TimedOut
+from kubedrill.system.terminal.console import Console
 
 WORKERS = ("worker-1", "worker-2", "worker-3")
 TOLERATION = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kubedrill.kube.client import ApiForbidden
+from kubedrill.cluster.kube.client import ApiForbidden
 
 
 def service(name: str = "cart", **spec: Any) -> dict[str, Any]:

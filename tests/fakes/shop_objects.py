@@ -6,10 +6,10 @@ from typing import Any
 
 import yaml
 
-from kubedrill.application import workloads
-from kubedrill.checkup import rules
-from kubedrill.checkup.findings import Finding
-from kubedrill.checkup.fixes import patch_file
+from kubedrill.apps.checkup import rules
+from kubedrill.apps.checkup.findings import Finding
+from kubedrill.apps.checkup.fixes import patch_file
+from kubedrill.cluster.manifests import workloads
 
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 # The owner of the cart vouches for these changes. test_consent.py has carts without that.

@@ -6,10 +6,10 @@ import math
 import random
 from dataclasses import dataclass, field
 
-from kubedrill.judge import timelines
-from kubedrill.judge.timelines import Poll
-from kubedrill.results.observed import ClusterHistory, ObservedPod
-from kubedrill.results.run import FaultSpan, ProbeInfo, Sample, Window
+from kubedrill.drill.judge import timelines
+from kubedrill.drill.judge.timelines import Poll
+from kubedrill.drill.results.observed import ClusterHistory, ObservedPod
+from kubedrill.drill.results.run import FaultSpan, ProbeInfo, Sample, Window
 
 SECONDS, EVERY = 400.0, 0.5
 CART = ProbeInfo("own-cart", "shop/cart", EVERY, "service", "new")

@@ -6,13 +6,13 @@ import copy
 import json
 from typing import Any
 
-from kubedrill.application import objects
-from kubedrill.application.api_server import defaults
-from kubedrill.application.sources.files import ManifestFile
-from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import rules
-from kubedrill.checkup.findings import Finding
-from kubedrill.checkup.gate import CheckupGate
+from kubedrill.apps.checkup import rules
+from kubedrill.apps.checkup.findings import Finding
+from kubedrill.apps.checkup.gate import CheckupGate
+from kubedrill.cluster.manifests import objects
+from kubedrill.cluster.manifests.api_server import defaults
+from kubedrill.cluster.manifests.sources.files import ManifestFile
+from kubedrill.cluster.manifests.workloads import Inventory
 
 Item = dict[str, Any]
 POD = "spec.template.spec"

@@ -13,12 +13,12 @@ from typing import Any, cast
 
 import yaml
 
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
-from kubedrill.loading.spec_loader import load
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.client import ApiForbidden, ApiUnavailable, Kube
+from kubedrill.cluster.loading.spec_loader import load
+from kubedrill.cluster.twin.saved import twin_directory
+from kubedrill.production.survey import saving, survey
 from kubedrill.system.paths import repository
-from kubedrill.twin.saved import twin_directory
-from kubedrill.twin.source import saving, survey
 
 RECORDED = json.loads((repository() / "tests" / "data" / "twin" / "kind.json").read_text())
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 import pytest
 from stored_data import Item
 
-from kubedrill.clusters.data import node_files
-from kubedrill.errors import CommandFailed
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate.data import node_files
+from kubedrill.system.errors import CommandFailed
 from kubedrill.system.shell import Result
 
 PLANE, WORKER, OTHER = "lab-control-plane-1", "lab-worker-1", "lab-worker-2"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from kubedrill.results.history import Record
+from kubedrill.drill.results.history import Record
 
 MACHINE = "2 cores, 24105 MiB, Linux 6.18, cgroup v1, Python 3.11.7, 2026-11-26"
 KIND = "2 cores, 24 GiB, cgroup v1"

@@ -12,27 +12,27 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from lab_world import Clock
 
-from kubedrill.application.budgets import Budget
-from kubedrill.clusters import lifecycle
-from kubedrill.clusters.add_ons import addon_manifests as manifests
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.membership import drain
-from kubedrill.clusters.upgrades import upgrade
-from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.images import build
-from kubedrill.images.build import Built
-from kubedrill.images.formats.oci import Image
-from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.images.nodes.store import Store
-from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.kube.environment import Environment
-from kubedrill.providers import record
-from kubedrill.providers.base import File, NetworkSpec, NodeSpec, Role
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.build import Built
+from kubedrill.cluster.images.formats.oci import Image
+from kubedrill.cluster.images.nodes.bundle import Bundle
+from kubedrill.cluster.images.nodes.store import Store
+from kubedrill.cluster.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.manifests.budgets import Budget
+from kubedrill.cluster.nodes import record
+from kubedrill.cluster.nodes.base import File, NetworkSpec, NodeSpec, Role
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.operate import lifecycle
+from kubedrill.cluster.operate.add_ons import addon_manifests as manifests
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.membership import drain
+from kubedrill.cluster.operate.upgrades import upgrade
 from kubedrill.system.shell import Result
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 OLD, NEW = versions.kubernetes_minors()[-2:]
 BEFORE, AFTER = versions.kubernetes_version(OLD), versions.kubernetes_version(NEW)

@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 from hasty_clock import HastyClock
 
-from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.host import facts
-from kubedrill.providers.base import NetworkSpec, NodeSpec, State
-from kubedrill.providers.vagrant import node as vagrant_node
-from kubedrill.providers.vagrant import provider as vagrant
-from kubedrill.providers.vagrant.hypervisor import Verb
-from kubedrill.providers.vagrant.node import VagrantNode
-from kubedrill.providers.vagrant.provider import VagrantProvider
-from kubedrill.providers.vagrant.ssh import Unreachable
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.nodes.base import NetworkSpec, NodeSpec, State
+from kubedrill.cluster.nodes.vagrant import node as vagrant_node
+from kubedrill.cluster.nodes.vagrant import provider as vagrant
+from kubedrill.cluster.nodes.vagrant.hypervisor import Verb
+from kubedrill.cluster.nodes.vagrant.node import VagrantNode
+from kubedrill.cluster.nodes.vagrant.provider import VagrantProvider
+from kubedrill.cluster.nodes.vagrant.ssh import Unreachable
 from kubedrill.system import paths
+from kubedrill.system.errors import KubedrillError, NotFound
 from kubedrill.system.shell import Result
 
 SUBNET = "172.31.9.0/24"
@@ -223,7 +223,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(vagrant, "Machines", FakeMachines)
     monkeypatch.setattr(vagrant_node, "Machines", FakeMachines)
     monkeypatch.setattr(vagrant_node, "Ssh", FakeSsh)
-    monkeypatch.setattr("kubedrill.providers.speed.measure_processor", lambda _: 17.0)
+    monkeypatch.setattr("kubedrill.cluster.nodes.speed.measure_processor", lambda _: 17.0)
     monkeypatch.setattr(paths, "state", lambda: tmp_path)
     (tmp_path / "locks").mkdir()
     return made

@@ -14,19 +14,19 @@ from fake_kubernetes import ADMIN
 from fake_node import FakeNode, Stored
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import cluster
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.lifecycle import HealthSnapshot
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.client import (
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.client import (
     ApiUnavailable,
     ClusterSnapshot,
     NodeSnapshot,
     PodSnapshot,
     WorkloadSnapshot,
 )
-from kubedrill.kube.environment import Environment
-from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
+from kubedrill.cluster.kube.environment import Environment
+from kubedrill.cluster.nodes.base import NetworkSpec, NodeSpec, Role
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.lifecycle import HealthSnapshot
 
 SPEC = ClusterSpec(control_planes=3, workers=2)
 NODES: list[tuple[Role, str, int]] = [

@@ -13,7 +13,7 @@ from host import cross_build, disk, installed, processors, slowdown, tools, usin
 from host.disk import System
 from host.machine import Host
 
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:

@@ -16,12 +16,12 @@ from host import disk, installed, machine
 from host.disk import System
 from host.processors import Processor
 
-from kubedrill.config import versions
-from kubedrill.host import cache
-from kubedrill.host.docker import capabilities
-from kubedrill.images import build, digest
-from kubedrill.images.nodes import node_image, rootfs
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.host.docker import capabilities
+from kubedrill.cluster.images import build, digest
+from kubedrill.cluster.images.nodes import node_image, rootfs
+from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from host.processors import Processor
 
-from kubedrill.host import cache
-from kubedrill.images import digest
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import digest
 from kubedrill.system import paths, shell
 
 RELEASE, PYTHON = "trixie", "3.13"

@@ -13,10 +13,10 @@ from host import disk, machine, outside
 from host.disk import System
 from host.machine import Host
 
-from kubedrill.host import cache
-from kubedrill.host.go import go_toolchain
-from kubedrill.images import digest
-from kubedrill.images.prebuilt import official_downloads
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.prebuilt import official_downloads
 from kubedrill.system import paths, shell
 
 _WHEELS = "opt/wheels"

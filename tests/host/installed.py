@@ -18,10 +18,10 @@ from host.disk import System
 from host.machine import Host
 
 from kubedrill import __version__
-from kubedrill.host import cache
-from kubedrill.images import digest
-from kubedrill.images.nodes import metallb
-from kubedrill.images.saved import loaded
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import metallb
+from kubedrill.cluster.images.saved import loaded
 from kubedrill.system import paths, shell
 
 # A file of `invoke build --save`, to be used instead of this machine's build.
@@ -123,7 +123,9 @@ def pack(checkout: Path, archive: Path) -> None:
 def recipes() -> str:
     """Return the content address of all that decides what this checkout builds."""
     root = paths.repository()
-    sources = [file.read_bytes() for file in sorted((root / "kubedrill" / "images").glob("*.py"))]
+    sources = [
+        file.read_bytes() for file in sorted((root / "kubedrill/cluster/images").glob("*.py"))
+    ]
     return digest.content_address(digest.hash_tree(root / "images"), *sources)
 
 

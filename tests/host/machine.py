@@ -14,9 +14,9 @@ from pathlib import Path
 
 from host.disk import System
 
-from kubedrill.errors import KubedrillError
-from kubedrill.providers import speed
+from kubedrill.cluster.nodes import speed
 from kubedrill.system import shell
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Daemon, Result
 from kubedrill.system.wait import until
 

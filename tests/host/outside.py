@@ -18,13 +18,13 @@ from urllib.parse import urlsplit
 import official_sites
 from host import machine
 
-from kubedrill.config import parts
-from kubedrill.host.docker import base_images
-from kubedrill.host.go import go_toolchain
-from kubedrill.images.compiled import components
-from kubedrill.images.nodes import rootfs
-from kubedrill.images.selection import sources
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.config import parts
+from kubedrill.cluster.host.docker import base_images
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.images.selection import sources
+from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.system import shell
 
 # The ports as the host sees them. They are fixed, because its disk has them in its settings.

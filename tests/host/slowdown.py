@@ -14,7 +14,7 @@ from collections.abc import Mapping
 
 from host.machine import Host
 
-from kubedrill.errors import InvalidSpec
+from kubedrill.system.errors import InvalidSpec
 
 # A factor to use instead of a measured one.
 VARIABLE = "KUBEDRILL_HOST_SLOWDOWN"

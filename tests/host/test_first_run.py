@@ -16,11 +16,11 @@ from host import fresh, installed, outside, using
 from host.disk import System
 from host.machine import Host
 
-from kubedrill.config import parts, versions
-from kubedrill.host.docker import base_images
-from kubedrill.images.nodes import rootfs
-from kubedrill.images.selection import sources
-from kubedrill.providers import speed
+from kubedrill.cluster.config import parts, versions
+from kubedrill.cluster.host.docker import base_images
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.images.selection import sources
+from kubedrill.cluster.nodes import speed
 
 pytestmark = pytest.mark.host
 # The default if the official sites respond.

@@ -14,7 +14,7 @@ from host import sysctls
 from host.machine import Host
 from host.using import kubectl, require_passed
 
-from kubedrill.images.nodes.store import HELLO
+from kubedrill.cluster.images.nodes.store import HELLO
 
 pytestmark = pytest.mark.host
 # What node-failure needs. The other drills run on any cluster with two workers.

@@ -8,9 +8,9 @@ from collections.abc import Callable
 from host import machine
 from host.processors import Processor
 
-from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import prerequisites
-from kubedrill.host.prerequisites import Prerequisite
+from kubedrill.cluster.host import prerequisites
+from kubedrill.cluster.host.prerequisites import Prerequisite
+from kubedrill.system.errors import MissingPrerequisite
 
 
 def needed(processor: Processor) -> list[Prerequisite]:

@@ -14,9 +14,9 @@ import pytest
 from copied_drills import copy_drills
 
 import kubedrill
-from kubedrill.config import versions
-from kubedrill.images import digest
-from kubedrill.scenario import discovery
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images import digest
+from kubedrill.drill.run import discovery
 from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
@@ -172,7 +172,7 @@ class TestWhatToDoNamesIt:
     def test_on_the_dashboard(self, environment: Path) -> None:
         code = (
             "from urllib.request import urlopen\n"
-            "from kubedrill.dashboard import hub, server\n"
+            "from kubedrill.learn.dashboard import hub, server\n"
             "with server.Server(hub.Hub()) as made:\n"
             "    made.start()\n"
             "    for path in ('', 'page.js'):\n"
@@ -219,7 +219,7 @@ def test_with_its_dependencies_alone_it_works(alone: Path) -> None:
         "        print(one.name)\n"
     )
     assert (
-        "kubedrill.providers.docker.docker_client"
+        "kubedrill.cluster.nodes.docker.docker_client"
         in run(alone, "-c", modules, program="python").split()
     )
 
@@ -240,7 +240,7 @@ def test_what_lies_beside_the_package_in_a_checkout(shipped: Path, name: str) ->
 
 
 def test_its_versions(environment: Path) -> None:
-    code = "from kubedrill.config import versions; print(*versions.kubernetes_minors())"
+    code = "from kubedrill.cluster.config import versions; print(*versions.kubernetes_minors())"
     said = shell.run(
         [str(environment / "bin" / "python"), "-c", code], cwd=Path("/")
     ).stdout.split()
@@ -252,9 +252,9 @@ def test_its_versions(environment: Path) -> None:
     [
         "py.typed",
         "report/assets/style.css",
-        "course/lessons.toml",
-        "course/prelude.sh",
-        "inspect/lib.sh",
+        "learn/course/lessons.toml",
+        "learn/course/prelude.sh",
+        "learn/inspect/lib.sh",
     ],
 )
 def test_its_data(shipped: Path, name: str) -> None:

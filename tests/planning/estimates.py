@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.course import catalogue
+from kubedrill.learn.course import catalogue
 from planning.names import matches
 
 # Before the first planned test of a run: installation, unit tests and the first build.

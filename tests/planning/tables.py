@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from known_applications import TRUTH
 
-from kubedrill.course import catalogue
+from kubedrill.learn.course import catalogue
 
 # Three of the four main drills, and a negative control. They share one cluster. The test of
 # ha-failover makes the checks of `hello`, too.
@@ -27,8 +27,8 @@ ALWAYS = (*MISSION, _SELFHOSTING, "test_rehearse_verdicts.py")
 # tests of the builder follow, and must not be skipped either.
 BUILDER_PATHS = (
     "images/",
-    "kubedrill/images/",
-    "kubedrill/host/docker/base_images.py",
+    "kubedrill/cluster/images/",
+    "kubedrill/cluster/host/docker/base_images.py",
     "tests/cluster/builds/",
     "tests/cluster/fake_hosts/",
 )
@@ -85,48 +85,55 @@ _LOST = "test_controller_drills.py*control_plane_lost"
 # The start of a changed path, and the tests that it asks for; the most important first. After
 # these, a changed drill asks for DRILL_TESTS, and a changed test file for its own tests.
 CHANGES: dict[str, tuple[str, ...]] = {
-    "kubedrill/firewall/": (
+    "kubedrill/cluster/firewall/": (
         "test_confinement.py",
         _RUNBOOK_GUARD,
         _GUARD,
         "test_newer_nftables.py",
     ),
-    "kubedrill/endpoints/": (_GUARD,),
-    "kubedrill/runbooks/ansible_image.py": _ANSIBLE,
-    "kubedrill/runbooks/assets/ansible.toml": _ANSIBLE,
-    "kubedrill/runbooks/assets/callback.py": _ANSIBLE,
-    "kubedrill/runbooks/assets/install_ansible.sh": _ANSIBLE,
-    "kubedrill/runbooks/assets/load.py": _ANSIBLE,
-    "kubedrill/runbooks/": (
+    "kubedrill/production/endpoint/": (_GUARD,),
+    "kubedrill/production/runbook/ansible_image.py": _ANSIBLE,
+    "kubedrill/production/runbook/assets/ansible.toml": _ANSIBLE,
+    "kubedrill/production/runbook/assets/callback.py": _ANSIBLE,
+    "kubedrill/production/runbook/assets/install_ansible.sh": _ANSIBLE,
+    "kubedrill/production/runbook/assets/load.py": _ANSIBLE,
+    "kubedrill/production/runbook/": (
         "test_loading_playbooks.py",
         "test_newer_nftables.py",
         _RUNBOOK_GUARD,
         _UPGRADES.format("not_switched"),
         _RESTORES.format("example_passes"),
     ),
-    "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
-    "kubedrill/kube/components/static_manifest.py": ("test_used_cluster.py*kill_9",),
-    "kubedrill/clusters/container_images/": ("test_loaded_images.py",),
-    "kubedrill/images/formats/plain_layers.py": ("test_loaded_images.py",),
-    "kubedrill/providers/docker/node.py": ("contract/*[docker",),
-    "kubedrill/clusters/network_plugin/": (_PLUGIN.format("a_chart"), "test_network_plugin.py"),
-    "kubedrill/bootstrap/": (
+    "kubedrill/drill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
+    "kubedrill/cluster/kube/components/static_manifest.py": ("test_used_cluster.py*kill_9",),
+    "kubedrill/cluster/operate/container_images/": ("test_loaded_images.py",),
+    "kubedrill/cluster/images/formats/plain_layers.py": ("test_loaded_images.py",),
+    "kubedrill/cluster/nodes/docker/node.py": ("contract/*[docker",),
+    "kubedrill/cluster/operate/network_plugin/": (
+        _PLUGIN.format("a_chart"),
+        "test_network_plugin.py",
+    ),
+    "kubedrill/cluster/kubeadm/": (
         "test_first_light.py",
         "test_plain_kubeadm.py",
         "test_several_control_planes.py",
     ),
     "tests/cluster/support/allowed_differences.py": ("test_plain_kubeadm.py",),
-    "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
-    "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _SILENT_CONNECTIONS, _KOPF),
-    "kubedrill/scenario/fitting/": ("test_tainted_worker.py", "test_without_workers.py"),
-    "kubedrill/kube/scheduling.py": ("test_tainted_worker.py",),
-    "kubedrill/scenario/": ("test_probe_pod.py", "test_copied_drills.py"),
-    "kubedrill/results/": ("test_checker_in_container.py",),
-    "kubedrill/judge/": ("test_drills.py*fails[drain", "test_copied_drills.py"),
+    "kubedrill/cluster/operate/": (
+        "test_stop_and_restore.py",
+        "test_applications.py",
+        "test_down.py",
+    ),
+    "kubedrill/drill/run/controllers/": ("test_operator_shapes.py", _SILENT_CONNECTIONS, _KOPF),
+    "kubedrill/drill/run/fitting/": ("test_tainted_worker.py", "test_without_workers.py"),
+    "kubedrill/cluster/kube/scheduling.py": ("test_tainted_worker.py",),
+    "kubedrill/drill/run/": ("test_probe_pod.py", "test_copied_drills.py"),
+    "kubedrill/drill/results/": ("test_checker_in_container.py",),
+    "kubedrill/drill/judge/": ("test_drills.py*fails[drain", "test_copied_drills.py"),
     "kubedrill/api.py": ("test_copied_drills.py",),
-    "kubedrill/probes/": ("test_probe_pod.py",),
-    "kubedrill/rehearsal/play/webhook_": (_WEBHOOK,),
-    "kubedrill/rehearsal/": (
+    "kubedrill/drill/probes/": ("test_probe_pod.py",),
+    "kubedrill/apps/rehearsal/play/webhook_": (_WEBHOOK,),
+    "kubedrill/apps/rehearsal/": (
         *(_APPLICATION.format(name) for name in ("orders", "mailer")),
         "test_rehearse_release.py",
         _HELM,
@@ -134,15 +141,15 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_rehearse.py*a_named_cluster",
         "test_rehearse.py",
     ),
-    "kubedrill/checkup/prediction.py": ("test_prediction.py",),
+    "kubedrill/apps/checkup/prediction.py": ("test_prediction.py",),
     "kubedrill/cli/drill_runs/source_workloads.py": ("test_prediction.py",),
-    "kubedrill/checkup/": (
+    "kubedrill/apps/checkup/": (
         "test_checkup_charts.py",
         "test_refused_releases.py",
         "test_checkup.py*nothing_old",
         "test_checkup.py",
     ),
-    "kubedrill/application/": (
+    "kubedrill/cluster/manifests/": (
         "test_checkup_charts.py",
         "test_refusals.py",
         "test_rehearse.py",
@@ -150,51 +157,59 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_apply_at_creation.py",
     ),
     "kubedrill/cli/": ("test_manual.py", "test_transcripts.py"),
-    "kubedrill/images/": ("test_broken_first_run.py", "test_saved_builds.py", "test_base_image.py"),
+    "kubedrill/cluster/images/": (
+        "test_broken_first_run.py",
+        "test_saved_builds.py",
+        "test_base_image.py",
+    ),
     "images/files/": ("test_reboots.py",),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
-    "kubedrill/twin/saved/": ("test_twin_shapes.py*kept_twin[no-workers]",),
-    "kubedrill/twin/": ("test_twin.py*names_the_lost", "test_twin.py", "test_public_twins.py"),
-    "kubedrill/loading/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
-    "kubedrill/config/adapting/": ("test_public_twins.py", _HARDENED.format("unreadable")),
-    "kubedrill/clusters/upgrades/": ("test_upgrade_drill.py",),
-    "kubedrill/clusters/membership/": ("test_scale_drill.py", "test_lost_members.py"),
-    "kubedrill/clusters/add_ons/hollow_": ("test_many_nodes_drill.py",),
-    "kubedrill/config/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
-    "kubedrill/kube/": (
+    "kubedrill/cluster/twin/saved/": ("test_twin_shapes.py*kept_twin[no-workers]",),
+    "kubedrill/cluster/twin/": (
+        "test_twin.py*names_the_lost",
+        "test_twin.py",
+        "test_public_twins.py",
+    ),
+    "kubedrill/cluster/loading/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
+    "kubedrill/cluster/config/adapting/": ("test_public_twins.py", _HARDENED.format("unreadable")),
+    "kubedrill/cluster/operate/upgrades/": ("test_upgrade_drill.py",),
+    "kubedrill/cluster/operate/membership/": ("test_scale_drill.py", "test_lost_members.py"),
+    "kubedrill/cluster/operate/add_ons/hollow_": ("test_many_nodes_drill.py",),
+    "kubedrill/cluster/config/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
+    "kubedrill/cluster/kube/": (
         "test_applications.py",
         _HARDENED.format("long_election"),
         "test_used_cluster.py*kill_9",
     ),
-    "kubedrill/host/docker/podman.py": ("test_podman.py",),
-    "kubedrill/host/": ("test_slow_computer.py",),
-    "kubedrill/comparison/": ("test_comparison.py",),
+    "kubedrill/cluster/host/docker/podman.py": ("test_podman.py",),
+    "kubedrill/cluster/host/": ("test_slow_computer.py",),
+    "kubedrill/drill/comparison/": ("test_comparison.py",),
     "kubedrill/system/masking/masks.py": ("test_planted_secrets.py",),
     "kubedrill/system/": ("test_down.py",),
-    "kubedrill/terminal/": ("test_manual.py",),
-    "kubedrill/report/": ("browser/test_page.py",),
-    "kubedrill/remote/": ("test_minikube.py",),
-    "kubedrill/providers/docker/": (
+    "kubedrill/system/terminal/": ("test_manual.py",),
+    "kubedrill/drill/report/": ("browser/test_page.py",),
+    "kubedrill/production/shared/": ("test_minikube.py",),
+    "kubedrill/cluster/nodes/docker/": (
         "contract/*[docker",
         "test_other_computer.py",
         "test_docker_over_tls.py",
     ),
-    "kubedrill/providers/kubernetes/": ("test_in_pods.py", "contract/*[kubernetes"),
-    "kubedrill/providers/vagrant/": ("contract/*[vagrant",),
-    "kubedrill/inspect/": ("test_components_of_nodes.py",),
-    "kubedrill/dashboard/": ("test_dashboard_live.py",),
-    "kubedrill/addons/": ("test_addon_drill.py",),
-    "kubedrill/faults/control_plane/addons.py": ("test_addon_drill.py",),
+    "kubedrill/cluster/nodes/kubernetes/": ("test_in_pods.py", "contract/*[kubernetes"),
+    "kubedrill/cluster/nodes/vagrant/": ("contract/*[vagrant",),
+    "kubedrill/learn/inspect/": ("test_components_of_nodes.py",),
+    "kubedrill/learn/dashboard/": ("test_dashboard_live.py",),
+    "kubedrill/learn/addons/": ("test_addon_drill.py",),
+    "kubedrill/drill/faults/control_plane/addons.py": ("test_addon_drill.py",),
     "kubedrill/bench/": ("test_bench_peer.py",),
     "kubedrill/cli/own_night/": ("test_small_night.py",),
-    "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
-    "kubedrill/report/night/": ("ci/test_action_night.py", "ci/test_workflow_scripts.py"),
-    "kubedrill/course/": (
+    "kubedrill/drill/nightly/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
+    "kubedrill/drill/report/night/": ("ci/test_action_night.py", "ci/test_workflow_scripts.py"),
+    "kubedrill/learn/course/": (
         "test_repairs.py*an_exam",
         "test_exam_of_repairs.py",
         _LESSON.format("up"),
     ),
-    "kubedrill/course/node_": ("test_node_ssh.py",),
+    "kubedrill/learn/course/node_": ("test_node_ssh.py",),
     "README.md": ("test_transcripts.py*[readme]",),
     "examples/": ("test_transcripts.py*[readme]",),
     "docs/quick-start.md": ("test_transcripts.py*[quick-start]",),
@@ -206,7 +221,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/ha_failover.py": ("test_drills.py*slow_load_balancer", "test_external_etcd.py"),
     "scenarios/node_failure.py": ("test_slow_drills.py",),
     "scenarios/selfhosting.py": ("test_drills.py*on_itself",),
-    **{f"kubedrill/course/labs/{lab}.toml": (_LAB.format(lab),) for lab in _LABS},
+    **{f"kubedrill/learn/course/labs/{lab}.toml": (_LAB.format(lab),) for lab in _LABS},
 }
 # The tests of a drill, found by its module (`slow_disk`) or its name (`slow-disk`).
 DRILL_TESTS = (

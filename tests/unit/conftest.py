@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.images import digest
+from kubedrill.cluster.images import digest
 from kubedrill.system import paths
 
 

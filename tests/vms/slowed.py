@@ -19,12 +19,12 @@ from pathlib import Path
 
 from filelock import FileLock
 
-from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.host import cache, facts
-from kubedrill.images import digest
-from kubedrill.providers import speed
-from kubedrill.providers.vagrant.provider import VagrantProvider
+from kubedrill.cluster.host import cache, facts
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.nodes import speed
+from kubedrill.cluster.nodes.vagrant.provider import VagrantProvider
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import KubedrillError, MissingPrerequisite
 
 _SOURCE = Path(__file__).with_name("slow_clock.c")
 _EMULATOR = "qemu-system-x86_64"

@@ -13,27 +13,27 @@ from typing import Any
 
 from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import config, image
-from kubedrill.clusters.cluster import Platform
-from kubedrill.clusters.health.usage import DISK, MEMORY
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, NotFound
-from kubedrill.host import facts
-from kubedrill.images import build
-from kubedrill.images.compiled import components
-from kubedrill.images.nodes import rootfs
-from kubedrill.kube import checks, client, network
-from kubedrill.kube.access import kubeconfig
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.providers.docker import isolation
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.files import tar_of
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.kube import checks, client, network
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes.docker import isolation
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.nodes.files import tar_of
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.cluster.operate.health.usage import DISK, MEMORY
 from kubedrill.system import parallel, paths, shell
+from kubedrill.system.errors import CommandFailed, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.system.locks import lock_cluster
 from kubedrill.system.parallel import Future
 from kubedrill.system.shell import Result
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 # The name of kind's cluster, and of a Docker network for it alone. kind's default network ('kind')
 # may be in use by the user.

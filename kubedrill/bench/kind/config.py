@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.network import to_yaml
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.network import to_yaml
 
 # The label of kind's containers: https://pkg.go.dev/sigs.k8s.io/kind/pkg/cluster/constants
 LABEL = "io.x-k8s.kind.cluster"
@@ -96,7 +96,7 @@ def list_run_flags(isolation: Mapping[str, Any]) -> list[str]:
 
     Args:
         isolation: the Docker API options that kubedrill gives its own nodes on this daemon, from
-            `kubedrill.providers.docker.isolation.node_privileges`.
+            `kubedrill.cluster.nodes.docker.isolation.node_privileges`.
     """
     run_flags = []
     for capability in isolation.get("cap_add", []):

@@ -11,17 +11,17 @@ from pathlib import Path, PurePosixPath
 from typing import IO
 
 from kubedrill.bench.kind import storage
-from kubedrill.config import versions
-from kubedrill.errors import BuildFailed
-from kubedrill.host import cache, processor
-from kubedrill.host.go import go_toolchain
-from kubedrill.images import digest
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import essentials, node_image, rootfs, store
-from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.host import cache, processor
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import essentials, node_image, rootfs, store
+from kubedrill.cluster.images.nodes.bundle import Bundle
+from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import BuildFailed
 
 COMPONENT = "kind"
 MODULE = "sigs.k8s.io/kind"

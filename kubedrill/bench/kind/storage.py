@@ -10,9 +10,9 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.errors import BuildFailed
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import essentials
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import essentials
+from kubedrill.system.errors import BuildFailed
 
 # The file of kind's Go module that has the manifest.
 SOURCE = "pkg/build/nodeimage/const_storage.go"

@@ -12,12 +12,12 @@ from kubedrill.bench import application, compare, images, machine, measure, peer
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, format_percent
 from kubedrill.bench.kind import clusters, image
-from kubedrill.clusters import cluster
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config import versions
-from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console, fail
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console, fail
 
 
 def bench(

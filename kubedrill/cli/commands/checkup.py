@@ -8,26 +8,26 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import blind_spots, formats, live, placement, proof, rules, scope, state
-from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
-from kubedrill.checkup.fixes import patch_file
-from kubedrill.checkup.gate import CheckupGate
+from kubedrill.apps.checkup import blind_spots, formats, live, placement, proof, rules, scope, state
+from kubedrill.apps.checkup.findings import Disruption, Finding, describe_held_back
+from kubedrill.apps.checkup.fixes import patch_file
+from kubedrill.apps.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import require_one_cluster
-from kubedrill.config.spec import did_you_mean
-from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.access.kubeconfig import PREFIX
-from kubedrill.remote import cluster as foreign
-from kubedrill.remote import obstacles, rights
-from kubedrill.remote.login import Login
-from kubedrill.results.outcomes import EXIT_STATUS
-from kubedrill.scenario import Scenario, runner
-from kubedrill.scenario.other_clusters import remote_lab
-from kubedrill.scenario.output.result_screen import cluster_flags
+from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.access.kubeconfig import PREFIX
+from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.outcomes import EXIT_STATUS
+from kubedrill.drill.run import Scenario, runner
+from kubedrill.drill.run.output.result_screen import cluster_flags
+from kubedrill.production.shared import cluster as foreign
+from kubedrill.production.shared import obstacles, rights
+from kubedrill.production.shared.drills import remote_lab
+from kubedrill.production.shared.login import Login
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
+from kubedrill.system.terminal.console import Console
 
 
 @dataclass(frozen=True)

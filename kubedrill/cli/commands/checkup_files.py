@@ -7,22 +7,22 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.application import objects
-from kubedrill.application.api_server import defaults
-from kubedrill.application.objects import Installation, Located
-from kubedrill.application.releases import versions
-from kubedrill.application.releases.versions import Sources, Versions
-from kubedrill.application.sources import rendering
-from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import blind_spots, chart_values, formats, rules, scope
-from kubedrill.checkup.chart_values import ValueFixes
-from kubedrill.checkup.findings import ACCEPT_ANNOTATION, Finding
-from kubedrill.checkup.fixes import component
-from kubedrill.checkup.formats import CheckupResult
-from kubedrill.checkup.gate import NEVER, CheckupGate
-from kubedrill.errors import InvalidSpec
-from kubedrill.results.outcomes import EXIT_STATUS
-from kubedrill.terminal.console import Console, raw
+from kubedrill.apps.checkup import blind_spots, chart_values, formats, rules, scope
+from kubedrill.apps.checkup.chart_values import ValueFixes
+from kubedrill.apps.checkup.findings import ACCEPT_ANNOTATION, Finding
+from kubedrill.apps.checkup.fixes import component
+from kubedrill.apps.checkup.formats import CheckupResult
+from kubedrill.apps.checkup.gate import NEVER, CheckupGate
+from kubedrill.cluster.manifests import objects
+from kubedrill.cluster.manifests.api_server import defaults
+from kubedrill.cluster.manifests.objects import Installation, Located
+from kubedrill.cluster.manifests.releases import versions
+from kubedrill.cluster.manifests.releases.versions import Sources, Versions
+from kubedrill.cluster.manifests.sources import rendering
+from kubedrill.cluster.manifests.workloads import Inventory
+from kubedrill.drill.results.outcomes import EXIT_STATUS
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console, raw
 
 # The first minor version of Kubernetes in which a preStop hook can sleep without a binary.
 _FIRST_MINOR_WITH_SLEEP = 30

@@ -14,25 +14,25 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from kubedrill.application import objects, omissions
-from kubedrill.clusters import cluster, fault_journals, publishing
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import logs as collecting
-from kubedrill.clusters.up import up as bring_up
-from kubedrill.config import reach, spec
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import InvalidSpec
-from kubedrill.host import kubectl
-from kubedrill.kube.access import kubeconfig as user_config
-from kubedrill.kube.access import kubeconfig_files
-from kubedrill.kube.environment import REAL, Environment
-from kubedrill.loading import spec_loader
-from kubedrill.providers.base import Node, Provider
+from kubedrill.cluster.config import reach, spec
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.kube.access import kubeconfig as user_config
+from kubedrill.cluster.kube.access import kubeconfig_files
+from kubedrill.cluster.kube.environment import REAL, Environment
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.manifests import objects, omissions
+from kubedrill.cluster.nodes.base import Node, Provider
+from kubedrill.cluster.operate import cluster, fault_journals, publishing
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import logs as collecting
+from kubedrill.cluster.operate.up import up as bring_up
 from kubedrill.system import dry_run, live_line, shell
+from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
-from kubedrill.terminal.console import Console, raw, several
-from kubedrill.terminal.hints import CLUSTER_VARIABLE, name_flag
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.terminal.console import Console, raw, several
+from kubedrill.system.terminal.hints import CLUSTER_VARIABLE, name_flag
+from kubedrill.system.terminal.terminal_text import printable
 
 
 def up(
@@ -107,7 +107,7 @@ def _require_compatible_flags(
 
 def _load_twin_spec(console: Console, context: str, flags: Mapping[str, Any]) -> ClusterSpec:
     """Return the settings for a twin of the cluster of a context. Flags override them."""
-    from kubedrill.twin.source import saving
+    from kubedrill.production.survey import saving
 
     with saving.save_temporarily(context, console.say) as directory:
         twin_spec = _load_spec(console, str(directory), flags)
@@ -134,8 +134,8 @@ def save_twin(
         like: the kubeconfig context of the cluster to copy.
         has_other_flags: whether the user also gave flags that only apply to creating a cluster.
     """
-    from kubedrill.twin.saved import twin_directory
-    from kubedrill.twin.source import saving
+    from kubedrill.cluster.twin.saved import twin_directory
+    from kubedrill.production.survey import saving
 
     if like is None or not target:
         raise InvalidSpec(
@@ -188,7 +188,7 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
         valid_name = spec.load_mapping({"name": name}, source=f"${CLUSTER_VARIABLE}").name
         settings = settings.model_copy(update={"name": valid_name})
     if settings.kind.is_pod:
-        from kubedrill.remote.login import Login
+        from kubedrill.production.shared.login import Login
 
         Login.of(settings.host_cluster.context).begin()  # fails early if the context is unknown
     return settings
@@ -196,7 +196,7 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
 
 def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
     """Let the nodes reach each other by ssh, and print the commands with which a learner begins."""
-    from kubedrill.course import node_ssh
+    from kubedrill.learn.course import node_ssh
 
     node_ssh.provide(bare_cluster, console)
     nodes = several(len(bare_cluster.nodes), "node")
@@ -218,7 +218,7 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         reached = reach.describe(ready_cluster.spec.reach or ())
         console.say(f"a firewall lets nodes and pods reach {reached}; to open a host: --reach")
     if ready_cluster.spec.network == "none":
-        from kubedrill.clusters.health.status import cluster_status
+        from kubedrill.cluster.operate.health.status import cluster_status
 
         network_note = cluster_status(ready_cluster).waits
         if network_note:
@@ -293,7 +293,7 @@ def open_shell(console: Console, name: str, node: str) -> int:
 
 
 def _find_running_node(platform: cluster.Platform, name: str, node: str) -> Node:
-    from kubedrill.clusters import lifecycle
+    from kubedrill.cluster.operate import lifecycle
 
     named_cluster = cluster.attach(platform.provider, name)
     named_node = named_cluster.node(node)

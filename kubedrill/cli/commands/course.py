@@ -10,10 +10,12 @@ from dataclasses import replace
 
 from kubedrill.cli.commands.course_pages import print_lines
 from kubedrill.cli.commands.operations import lock_cluster, require_healed
-from kubedrill.clusters import cluster, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import (
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.operate import cluster, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.drill.results.outcomes import EXIT_STATUS, FAILED, PASSED
+from kubedrill.learn.course import (
     by_hand,
     catalogue,
     curriculum,
@@ -24,15 +26,13 @@ from kubedrill.course import (
     study,
     syllabus,
 )
-from kubedrill.course.catalogue import CourseLab, LabCheck
-from kubedrill.course.study import LabProgress
-from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.host import kubectl
-from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
+from kubedrill.learn.course.catalogue import CourseLab, LabCheck
+from kubedrill.learn.course.study import LabProgress
 from kubedrill.system import dry_run, live_line
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.hints import name_flag
 from kubedrill.system.wait import CheckResult
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.hints import name_flag
 
 
 def require_at_most_one_mode(*flags: bool) -> None:

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable
 
 from kubedrill.cli import habits
-from kubedrill.course import (
+from kubedrill.learn.course import (
     catalogue,
     curriculum,
     overview,
@@ -15,10 +15,10 @@ from kubedrill.course import (
     study,
     syllabus,
 )
-from kubedrill.course.catalogue import CourseLab
-from kubedrill.errors import InvalidSpec
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.hints import DEFAULT_CLUSTER, name_flag
+from kubedrill.learn.course.catalogue import CourseLab
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.hints import DEFAULT_CLUSTER, name_flag
 
 
 def course(

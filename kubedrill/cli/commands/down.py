@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from kubedrill.cli.commands.each import for_each
-from kubedrill.clusters import cluster
-from kubedrill.clusters.down import down as remove_cluster
-from kubedrill.clusters.down import list_all_clusters as list_removable_clusters
-from kubedrill.errors import NotFound
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.down import down as remove_cluster
+from kubedrill.cluster.operate.down import list_all_clusters as list_removable_clusters
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.hints import DEFAULT_CLUSTER
+from kubedrill.system.errors import NotFound
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.hints import DEFAULT_CLUSTER
 
 
 def down(console: Console, name: str | None, *, ignore_not_found: bool = False) -> None:

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 
 from kubedrill.cli import drill_outlines
 from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME, DRILLS_FOR_NEWCOMERS
-from kubedrill.config.node_kinds import VMS
-from kubedrill.scenario import Scenario, discovery
-from kubedrill.terminal.console import Console, raw
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.cluster.config.node_kinds import VMS
+from kubedrill.drill.run import Scenario, discovery
+from kubedrill.system.terminal.console import Console, raw
+from kubedrill.system.terminal.terminal_text import printable
 
 # The version of the JSON format.
 SCHEMA = 1

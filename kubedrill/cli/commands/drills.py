@@ -9,16 +9,16 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from kubedrill import report as reports
-from kubedrill.config.value_types import did_you_mean
-from kubedrill.errors import NotFound
-from kubedrill.host.cpu import DISTURBED_SHARE
-from kubedrill.judge.words import sentences
-from kubedrill.report import changes, formatting, trends
-from kubedrill.results import history, run_directories
-from kubedrill.results.run import Run
+from kubedrill.cluster.config.value_types import did_you_mean
+from kubedrill.cluster.host.cpu import DISTURBED_SHARE
+from kubedrill.drill import report as reports
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.report import changes, formatting, trends
+from kubedrill.drill.results import history, run_directories
+from kubedrill.drill.results.run import Run
 from kubedrill.system import dry_run, live_line, paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import NotFound
+from kubedrill.system.terminal.console import Console
 
 # A glob for the date and time with which the name of a run's directory begins.
 _TIMESTAMP_GLOB = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
@@ -95,8 +95,8 @@ def _judge_again(directory: Path) -> tuple[Run, Run]:
     The run is either a drill, or a rehearsal, which saves other evidence.
     """
     # Imported late, since they import the probes, and all rules of `checkup`.
-    from kubedrill.rehearsal.report import again
-    from kubedrill.scenario.rejudge import rejudge
+    from kubedrill.apps.rehearsal.report import again
+    from kubedrill.drill.run.rejudge import rejudge
 
     if again.has_evidence(directory):
         return again.judge_again(directory)
@@ -110,7 +110,7 @@ def publish(console: Console) -> None:
     """
     # Imported late, because it imports the slow code that builds node images.
     from kubedrill.cli.commands import matrix, matrix_night
-    from kubedrill.results import nights
+    from kubedrill.drill.results import nights
 
     runs = paths.state() / "runs"
     dry_run.stop_before_change(f"rewrite the pages in {runs} for a web server")

@@ -6,13 +6,13 @@ import contextlib
 import shlex
 from collections.abc import Iterator
 
-from kubedrill.clusters import fault_journals
-from kubedrill.errors import InvalidSpec, NotFound
-from kubedrill.faults.errors import DROP_ENTRY_ADVICE, BrokenJournal, HealFailed
-from kubedrill.faults.undo.journal import Entry, Journal
+from kubedrill.cluster.operate import fault_journals
+from kubedrill.drill.faults.errors import DROP_ENTRY_ADVICE, BrokenJournal, HealFailed
+from kubedrill.drill.faults.undo.journal import Entry, Journal
 from kubedrill.system import dry_run, locks
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.errors import InvalidSpec, NotFound
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.terminal_text import printable
 
 
 def drop(console: Console, name: str, entry_id: str) -> None:

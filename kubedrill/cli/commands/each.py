@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 
 
 def for_each(

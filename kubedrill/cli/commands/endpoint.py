@@ -6,11 +6,11 @@ import math
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.endpoints import causes, directory, install, layout
-from kubedrill.endpoints.layout import Layout
-from kubedrill.errors import InvalidSpec
-from kubedrill.scenario import Scenario, endpoint_swap
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.drill.run import Scenario
+from kubedrill.production.endpoint import causes, directory, endpoint_swap, install, layout
+from kubedrill.production.endpoint.layout import Layout
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.terminal_text import printable
 
 # The only drill that accepts `--fault`.
 _DRILL_WITH_FAULT_FLAG = "endpoint-failover"

@@ -14,14 +14,14 @@ import time
 from kubedrill.cli.commands.course import parse_task_number, prepare_cluster
 from kubedrill.cli.commands.course_pages import print_lines
 from kubedrill.cli.commands.operations import lock_cluster
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import exam, exam_pages, practice, recovery, study, syllabus
-from kubedrill.course.exam import Exam
-from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results.outcomes import EXIT_STATUS, FAILED, PASSED
+from kubedrill.learn.course import exam, exam_pages, practice, recovery, study, syllabus
+from kubedrill.learn.course.exam import Exam
 from kubedrill.system import dry_run, live_line
-from kubedrill.terminal.console import Console, raw
-from kubedrill.terminal.hints import name_flag
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console, raw
+from kubedrill.system.terminal.hints import name_flag
 
 # Up to 40 letters, digits, '.', '_' and '-', beginning with a letter or a digit.
 _SEED_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,39}")

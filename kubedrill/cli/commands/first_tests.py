@@ -15,13 +15,13 @@ from pathlib import Path
 from kubedrill.cli.commands import host
 from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.host import facts
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario import discovery
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.cluster.host import facts
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run import discovery
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import paths, python, shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 DRILL = "ha-failover"
 PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from kubedrill.cli.commands import dropping
 from kubedrill.cli.commands.each import for_each
-from kubedrill.clusters import cluster, fault_journals
-from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.faults import injection
-from kubedrill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
-from kubedrill.faults.perform import NoControlPlane, running_control_planes, running_members
-from kubedrill.faults.undo import whole_cluster
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.remote import cluster as foreign
-from kubedrill.remote import hand
-from kubedrill.remote.node import RemoteNodes
-from kubedrill.remote.switch import SelfHealing
-from kubedrill.scenario import caretaker
+from kubedrill.cluster.operate import cluster, fault_journals
+from kubedrill.drill.faults import injection
+from kubedrill.drill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
+from kubedrill.drill.faults.perform import NoControlPlane, running_control_planes, running_members
+from kubedrill.drill.faults.undo import whole_cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import caretaker
+from kubedrill.production.shared import cluster as foreign
+from kubedrill.production.shared import hand
+from kubedrill.production.shared.node import RemoteNodes
+from kubedrill.production.shared.switch import SelfHealing
 from kubedrill.system import dry_run, locks
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.hints import name_flag
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.hints import name_flag
+from kubedrill.system.terminal.terminal_text import printable
 
 
 def heal(console: Console, name: str) -> None:

@@ -12,34 +12,39 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.bench.kind import image
-from kubedrill.bootstrap import node_specs
 from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.cli.commands.remote_doctor import show_findings
-from kubedrill.clusters import cluster, surroundings
-from kubedrill.clusters.add_ons import hollow_nodes
-from kubedrill.config import spec
-from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
-from kubedrill.errors import DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
-from kubedrill.host import doctor as examination
-from kubedrill.host import prerequisites
-from kubedrill.host import setup as install
-from kubedrill.host.vms import libvirtd, setup_vms
-from kubedrill.images import build as building
-from kubedrill.images import prune as pruning
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import push
-from kubedrill.images.nodes import pod_image as pods
-from kubedrill.images.nodes import rootfs
-from kubedrill.images.prebuilt import official_packages
-from kubedrill.images.saved import loaded as loaded_builds
-from kubedrill.images.saved import saving
-from kubedrill.images.selection import available
-from kubedrill.loading import spec_loader
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.vagrant.virsh import Virsh
-from kubedrill.results import porcupine
+from kubedrill.cluster.config import spec
+from kubedrill.cluster.config.node_settings import CONTAINERS, PODS, VMS
+from kubedrill.cluster.host import doctor as examination
+from kubedrill.cluster.host import prerequisites
+from kubedrill.cluster.host import setup as install
+from kubedrill.cluster.host.vms import libvirtd, setup_vms
+from kubedrill.cluster.images import build as building
+from kubedrill.cluster.images import prune as pruning
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import push
+from kubedrill.cluster.images.nodes import pod_image as pods
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.images.prebuilt import official_packages
+from kubedrill.cluster.images.saved import loaded as loaded_builds
+from kubedrill.cluster.images.saved import saving
+from kubedrill.cluster.images.selection import available
+from kubedrill.cluster.kubeadm import node_specs
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.nodes.vagrant.virsh import Virsh
+from kubedrill.cluster.operate import cluster, surroundings
+from kubedrill.cluster.operate.add_ons import hollow_nodes
+from kubedrill.drill.results import porcupine
 from kubedrill.system import dry_run, paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import (
+    DaemonUnavailable,
+    InvalidSpec,
+    KubedrillError,
+    MissingPrerequisite,
+)
+from kubedrill.system.terminal.console import Console
 
 # The Debian packages that only a build needs.
 _BUILD_PACKAGES = ("mmdebstrap", "uidmap")
@@ -79,7 +84,7 @@ def doctor(
         # Add which drills the kernel supports. Imported late, since the imports are slow, and
         # `setup` and `build` do not need them.
         from kubedrill.cli.commands import playable
-        from kubedrill.scenario import support
+        from kubedrill.drill.run import support
 
         advice = support.advise(platform, wanted_spec)
         findings += playable.list_findings(

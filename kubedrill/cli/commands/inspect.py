@@ -5,16 +5,16 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
-from kubedrill import dashboard as board
-from kubedrill import inspect
-from kubedrill.clusters import cluster, lifecycle
-from kubedrill.clusters.health import outage
-from kubedrill.config import spec
-from kubedrill.config.parts import fingerprint
-from kubedrill.errors import InvalidSpec
+from kubedrill.cluster.config import spec
+from kubedrill.cluster.config.parts import fingerprint
+from kubedrill.cluster.operate import cluster, lifecycle
+from kubedrill.cluster.operate.health import outage
+from kubedrill.learn import dashboard as board
+from kubedrill.learn import inspect
 from kubedrill.system import live_line
-from kubedrill.terminal.console import Console, raw
-from kubedrill.terminal.hints import name_flag
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console, raw
+from kubedrill.system.terminal.hints import name_flag
 
 
 def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
@@ -83,8 +83,8 @@ def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
 
 def addons(console: Console, name: str, *, remove: bool) -> None:
     """Put the add-ons of a cluster under an add-on manager, or remove the manager."""
-    from kubedrill.addons import foreign, manager
     from kubedrill.cli.commands.operations import lock_cluster, require_healed
+    from kubedrill.learn.addons import foreign, manager
 
     with lock_cluster(console, name) as (_, named_cluster):
         lifecycle.require_running(named_cluster)

@@ -10,23 +10,23 @@ from typing import Any
 
 from kubedrill.cli import drill_outlines
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.config import node_settings, versions
-from kubedrill.config.spec import did_you_mean
-from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
-from kubedrill.host import facts
-from kubedrill.host.vms import setup_vms
-from kubedrill.images import digest
-from kubedrill.images.compiled import components
-from kubedrill.matrix import config, durations
-from kubedrill.matrix import plan as planning
-from kubedrill.matrix.config import Table
-from kubedrill.matrix.night import Night, Rotation
-from kubedrill.matrix.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipped
-from kubedrill.results import history
-from kubedrill.scenario import Scenario, settings
+from kubedrill.cluster.config import node_settings, versions
+from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.host.vms import setup_vms
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.compiled import components
+from kubedrill.drill.nightly import config, durations
+from kubedrill.drill.nightly import plan as planning
+from kubedrill.drill.nightly.config import Table
+from kubedrill.drill.nightly.night import Night, Rotation
+from kubedrill.drill.nightly.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipped
+from kubedrill.drill.results import history
+from kubedrill.drill.run import Scenario, settings
 from kubedrill.system import formats, paths
+from kubedrill.system.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
 from kubedrill.system.paths import expand_home
-from kubedrill.terminal.console import Console, raw, several
+from kubedrill.system.terminal.console import Console, raw, several
 
 # The value of --night that selects the jobs of all nights.
 _ALL_NIGHTS = "all"
@@ -347,8 +347,8 @@ def _read_plan(file: Path) -> Sequence[Job]:
 def write_combinations(runs: Path) -> Path:
     """Write the page that shows when each combination last ran, and return its path."""
     # These are slow to import, and `show` needs none of them.
-    from kubedrill.matrix import last_runs
-    from kubedrill.report import combinations
+    from kubedrill.drill.nightly import last_runs
+    from kubedrill.drill.report import combinations
 
     jobs = planning.build_plan(*_load_table_and_drills()).jobs
     return combinations.write(last_runs.find(jobs, history.read()), runs)

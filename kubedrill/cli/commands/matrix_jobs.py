@@ -11,17 +11,17 @@ from dataclasses import replace
 from kubedrill.cli.commands import host, matrix_night
 from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.config.node_kinds import CONTAINERS, KINDS
-from kubedrill.errors import KubedrillError
-from kubedrill.matrix import default_build
-from kubedrill.matrix.plan import Group, Job
-from kubedrill.results import history, nights, outcomes, run_files
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario import discovery, settings
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.cluster.config.node_kinds import CONTAINERS, KINDS
+from kubedrill.drill.nightly import default_build
+from kubedrill.drill.nightly.plan import Group, Job
+from kubedrill.drill.results import history, nights, outcomes, run_files
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run import discovery, settings
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import dry_run
-from kubedrill.terminal.command_line import CommandLine
-from kubedrill.terminal.console import Console, fail, several
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.command_line import CommandLine
+from kubedrill.system.terminal.console import Console, fail, several
 
 # The maximum length of a reason in the table, in characters.
 _MAX_REASON_LENGTH = 300

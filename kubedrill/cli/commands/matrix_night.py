@@ -13,21 +13,21 @@ from pathlib import Path
 from typing import TypeVar
 
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.errors import NotFound
-from kubedrill.matrix import project
-from kubedrill.matrix.config import Cell
-from kubedrill.matrix.plan import Job, MatrixPlan
-from kubedrill.report import junit, publish
-from kubedrill.report.night import cell_results, selection, views
-from kubedrill.report.night import directory as night_directory
-from kubedrill.report.night.model import NightSummary
-from kubedrill.results import history, nights, outcomes
-from kubedrill.results.nights import PARTS, CellResult, NightCell, NightPart, NightPlan
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.drill.nightly import project
+from kubedrill.drill.nightly.config import Cell
+from kubedrill.drill.nightly.plan import Job, MatrixPlan
+from kubedrill.drill.report import junit, publish
+from kubedrill.drill.report.night import cell_results, selection, views
+from kubedrill.drill.report.night import directory as night_directory
+from kubedrill.drill.report.night.model import NightSummary
+from kubedrill.drill.results import history, nights, outcomes
+from kubedrill.drill.results.nights import PARTS, CellResult, NightCell, NightPart, NightPlan
+from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, paths
 from kubedrill.system.documents import reading
+from kubedrill.system.errors import NotFound
 from kubedrill.system.masking.masks import HOSTS, SECRETS
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 _Data = TypeVar("_Data")
 

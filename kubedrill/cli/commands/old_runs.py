@@ -5,11 +5,11 @@ from __future__ import annotations
 import math
 import re
 
-from kubedrill import report
-from kubedrill.errors import InvalidSpec
-from kubedrill.results import nights, run_directories
+from kubedrill.drill import report
+from kubedrill.drill.results import nights, run_directories
 from kubedrill.system import paths
-from kubedrill.terminal.console import Console, several
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console, several
 
 
 def prune(console: Console, days: str, *, dry: bool) -> None:

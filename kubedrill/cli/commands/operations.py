@@ -8,23 +8,23 @@ import time
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from kubedrill.clusters import checkpoints, cluster, fault_journals, lifecycle, surroundings
-from kubedrill.clusters.add_ons import addon_manager
-from kubedrill.clusters.add_ons.upstream import fetch_binary as upstream_binary
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load as loading
-from kubedrill.clusters.container_images import loaded_images, spare_images
-from kubedrill.clusters.container_images import registry as registries
-from kubedrill.clusters.data import volatile
-from kubedrill.clusters.membership import scaling
-from kubedrill.clusters.upgrades import upgrade as upgrades
-from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.faults.model import ShrinkBack
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.providers import record
+from kubedrill.cluster.nodes import record
+from kubedrill.cluster.operate import checkpoints, cluster, fault_journals, lifecycle, surroundings
+from kubedrill.cluster.operate.add_ons import addon_manager
+from kubedrill.cluster.operate.add_ons.upstream import fetch_binary as upstream_binary
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load as loading
+from kubedrill.cluster.operate.container_images import loaded_images, spare_images
+from kubedrill.cluster.operate.container_images import registry as registries
+from kubedrill.cluster.operate.data import volatile
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.cluster.operate.upgrades import upgrade as upgrades
+from kubedrill.drill.faults.model import ShrinkBack
+from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.system import dry_run, locks
-from kubedrill.terminal.console import Console, several
-from kubedrill.terminal.hints import name_flag
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console, several
+from kubedrill.system.terminal.hints import name_flag
 
 
 def stop(console: Console, name: str) -> None:

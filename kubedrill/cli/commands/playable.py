@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from kubedrill.config.node_kinds import CONTAINERS, KINDS
-from kubedrill.faults import needs
-from kubedrill.host.finding import DoctorFinding
-from kubedrill.host.kernel import Feature
-from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.scenario import discovery
+from kubedrill.apps.rehearsal.play.events import EVENTS
+from kubedrill.cluster.config.node_kinds import CONTAINERS, KINDS
+from kubedrill.cluster.host.finding import DoctorFinding
+from kubedrill.cluster.host.kernel import Feature
+from kubedrill.drill.faults import needs
+from kubedrill.drill.run import discovery
 
 # The column "what follows", if the kernel lacks something that events or drills need.
 _EVENTS_CONSEQUENCE = "rehearse leaves them out, and refuses them in --event"

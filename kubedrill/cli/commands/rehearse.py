@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from kubedrill.apps.rehearsal import steps
+from kubedrill.apps.rehearsal.plan import rehearsal_plan
+from kubedrill.apps.rehearsal.plan.new_version import NothingToRelease
+from kubedrill.apps.rehearsal.plan.settings import Settings
+from kubedrill.apps.rehearsal.play.events import EVENTS
+from kubedrill.apps.rehearsal.report import result_screen
+from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.config.value_types import suggest_similar
-from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import steps
-from kubedrill.rehearsal.plan import rehearsal_plan
-from kubedrill.rehearsal.plan.new_version import NothingToRelease
-from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.rehearsal.report import result_screen
-from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results.outcomes import EXIT_STATUS, DrillOutcome
-from kubedrill.scenario import Scenario, discovery
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.cluster.config.value_types import suggest_similar
+from kubedrill.drill.results.outcomes import EXIT_STATUS, DrillOutcome
+from kubedrill.drill.run import Scenario, discovery
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.terminal_text import printable
 
 
 def rehearse(

@@ -7,25 +7,25 @@ import shutil
 from pathlib import Path
 
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.clusters import cluster
-from kubedrill.config import versions
-from kubedrill.errors import InvalidSpec
-from kubedrill.host import cache
-from kubedrill.images import build
-from kubedrill.images.formats import push
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.access.kubeconfig import PREFIX
-from kubedrill.remote import cluster as foreign
-from kubedrill.remote import rights
-from kubedrill.remote.login import Login
-from kubedrill.results.outcomes import EXIT_STATUS
-from kubedrill.scenario import measure as measuring
-from kubedrill.scenario import runner
-from kubedrill.scenario.other_clusters import remote_lab
-from kubedrill.scenario.output.result_screen import cluster_flags
-from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.formats import push
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.access.kubeconfig import PREFIX
+from kubedrill.cluster.operate import cluster
+from kubedrill.drill.results.outcomes import EXIT_STATUS
+from kubedrill.drill.run import measure as measuring
+from kubedrill.drill.run import runner
+from kubedrill.drill.run.output.result_screen import cluster_flags
+from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.production.shared import cluster as foreign
+from kubedrill.production.shared import rights
+from kubedrill.production.shared.drills import remote_lab
+from kubedrill.production.shared.login import Login
 from kubedrill.system import endings, paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
 
 
 def export_probe_image(console: Console, target: str, *, overwrite: bool) -> None:

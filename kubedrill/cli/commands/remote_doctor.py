@@ -9,13 +9,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
 from kubedrill.cli.commands.clusters import convert_flags
-from kubedrill.errors import NotFound
-from kubedrill.host.docker import engine
-from kubedrill.host.doctor import DoctorFinding, exit_code
-from kubedrill.loading.spec_loader import load as load_spec
-from kubedrill.remote import doctor, hosting, rights
-from kubedrill.remote.login import Login
-from kubedrill.terminal.console import Console, note, raw
+from kubedrill.cluster.host.docker import engine
+from kubedrill.cluster.host.doctor import DoctorFinding, exit_code
+from kubedrill.cluster.loading.spec_loader import load as load_spec
+from kubedrill.production.shared import doctor, hosting, rights
+from kubedrill.production.shared.login import Login
+from kubedrill.system.errors import NotFound
+from kubedrill.system.terminal.console import Console, note, raw
 
 
 def examine(console: Console, context: str, kubeconfig: str, *, allow: str, as_json: bool) -> int:

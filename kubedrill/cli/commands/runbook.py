@@ -5,30 +5,37 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 
-from kubedrill.clusters import cluster as clusters
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import (
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.images import build
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes.docker import daemon_host
+from kubedrill.cluster.operate import cluster as clusters
+from kubedrill.drill.run import Scenario
+from kubedrill.drill.run.request import DrillRequest
+from kubedrill.production.runbook import (
+    files,
+    loading,
+    placeholders,
+    preparation,
+    runbook_drills,
+    work,
+)
+from kubedrill.production.runbook.ansible_versions import installed
+from kubedrill.production.runbook.inventory import InventoryNode
+from kubedrill.production.runbook.preparing import prepare_file
+from kubedrill.production.runbook.runbook import Runbook
+from kubedrill.production.runbook.upgrades import offer
+from kubedrill.production.runbook.work import Work
+from kubedrill.system import dry_run
+from kubedrill.system.errors import (
     BuildFailed,
     DaemonUnavailable,
     InvalidSpec,
     KubedrillError,
     MissingPrerequisite,
 )
-from kubedrill.images import build
-from kubedrill.loading import spec_loader
-from kubedrill.providers.docker import daemon_host
-from kubedrill.runbooks import files, loading, placeholders, preparation, work
-from kubedrill.runbooks.ansible_versions import installed
-from kubedrill.runbooks.inventory import InventoryNode
-from kubedrill.runbooks.preparing import prepare_file
-from kubedrill.runbooks.runbook import Runbook
-from kubedrill.runbooks.upgrades import offer
-from kubedrill.runbooks.work import Work
-from kubedrill.scenario import Scenario, runbook_drills
-from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console, join_first, several
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.terminal.console import Console, join_first, several
+from kubedrill.system.terminal.terminal_text import printable
 
 _RESTORING_DRILL = "etcd-disaster"
 _MAX_NAMED = 5

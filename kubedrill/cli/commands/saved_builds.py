@@ -6,14 +6,14 @@ import shlex
 from collections.abc import Mapping
 
 from kubedrill.cli.commands import host
-from kubedrill.clusters import cluster
-from kubedrill.config import versions
-from kubedrill.errors import InvalidSpec
-from kubedrill.images.saved import loaded, loading, saved_location, saving
-from kubedrill.images.saved.saved_build import Description
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images.saved import loaded, loading, saved_location, saving
+from kubedrill.cluster.images.saved.saved_build import Description
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import cluster
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
 
 
 def require_not_combined(flag: str, other_flags: Mapping[str, object]) -> None:

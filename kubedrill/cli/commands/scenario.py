@@ -13,23 +13,24 @@ from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.drill_runs import launch, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.comparison import series
-from kubedrill.config import spec
-from kubedrill.config.network_plugin import NetworkPlugin
-from kubedrill.errors import InvalidSpec
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.runbooks.runbook import from_flags
-from kubedrill.scenario import Scenario, discovery, runbook_drills
-from kubedrill.scenario import settings as cluster_settings
-from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
-from kubedrill.scenario.request import DrillRequest
-from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.cluster.config import spec
+from kubedrill.cluster.config.network_plugin import NetworkPlugin
+from kubedrill.drill.comparison import series
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run import Scenario, discovery
+from kubedrill.drill.run import settings as cluster_settings
+from kubedrill.drill.run.request import DrillRequest
+from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.production.runbook import runbook_drills
+from kubedrill.production.runbook.runbook import from_flags
+from kubedrill.production.shared.drills.elsewhere import Elsewhere, require_shared
+from kubedrill.production.survey import saving
 from kubedrill.system import dry_run
+from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
-from kubedrill.terminal.command_line import CommandLine
-from kubedrill.terminal.console import Console, several
-from kubedrill.twin.source import saving
+from kubedrill.system.terminal.command_line import CommandLine
+from kubedrill.system.terminal.console import Console, several
 
 
 def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
@@ -272,7 +273,7 @@ def check_plugin(request: DrillRequest, drill: Scenario) -> None:
     settings = drill.read_settings(request.config, request.settings)
     # A user-supplied plugin is a mapping; a built-in one is a string.
     if isinstance(settings.get("network"), Mapping):
-        from kubedrill.clusters.network_plugin.sources import PluginSource
+        from kubedrill.cluster.operate.network_plugin.sources import PluginSource
 
         cluster_spec = drill.within(settings).spec("drill")
         assert isinstance(cluster_spec.network, NetworkPlugin)

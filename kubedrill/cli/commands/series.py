@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from kubedrill.cli.commands import endpoint
-from kubedrill.comparison.series import RunSeries
-from kubedrill.errors import InvalidSpec
-from kubedrill.scenario import Scenario
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.drill.comparison.series import RunSeries
+from kubedrill.drill.run import Scenario
+from kubedrill.drill.run.request import DrillRequest
+from kubedrill.system.errors import InvalidSpec
 
 
 def require_commas(compare: str, names: Sequence[str], drill_names: Sequence[str]) -> None:

@@ -7,13 +7,18 @@ import os
 from dataclasses import asdict
 from typing import NamedTuple
 
-from kubedrill.clusters import cluster, fault_journals
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import outage
-from kubedrill.clusters.health.status import ANSWERS, ClusterStatus, cluster_status, without_address
-from kubedrill.errors import KubedrillError
-from kubedrill.terminal.console import Console, fail, raw
-from kubedrill.terminal.hints import name_flag
+from kubedrill.cluster.operate import cluster, fault_journals
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import outage
+from kubedrill.cluster.operate.health.status import (
+    ANSWERS,
+    ClusterStatus,
+    cluster_status,
+    without_address,
+)
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console, fail, raw
+from kubedrill.system.terminal.hints import name_flag
 
 
 class _StatusReport(NamedTuple):

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from kubedrill.cli.commands import first_tests, host
-from kubedrill.config.node_settings import CONTAINERS, VMS
-from kubedrill.errors import InvalidSpec, MissingPrerequisite
-from kubedrill.images import build as building
+from kubedrill.cluster.config.node_settings import CONTAINERS, VMS
+from kubedrill.cluster.images import build as building
 from kubedrill.system import dry_run, paths, shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec, MissingPrerequisite
+from kubedrill.system.terminal.console import Console
 
 # pytest's exit status if no test matches.
 _EXIT_NO_TESTS = 5

@@ -17,7 +17,7 @@ from kubedrill.cli import default_cluster, drill_outlines
 from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME, EVENT_NAMES
 from kubedrill.cli.task import CommandTask
-from kubedrill.errors import KubedrillError
+from kubedrill.system.errors import KubedrillError
 
 # A source gets the cluster that the line names ('' for none), and returns the values.
 _Source = Callable[[str], Iterable[str]]
@@ -79,9 +79,9 @@ def _list_events(cluster: str) -> list[str]:
 
 
 def _list_lessons_and_labs(_: str) -> list[str]:
-    from kubedrill.course import curriculum, syllabus
+    from kubedrill.learn.course import curriculum, syllabus
 
-    labs = [file.stem for file in (_PACKAGE / "course/labs").glob("*.toml")]
+    labs = [file.stem for file in (_PACKAGE / "learn/course/labs").glob("*.toml")]
     lessons = [lesson.name for lesson in syllabus.load_lessons()]
     return [*labs, *lessons, *curriculum.domains(), "lessons"]
 
@@ -96,8 +96,8 @@ def _choose_cluster(typed_cluster: str) -> str:
 
 
 def _list_nodes(typed_cluster: str) -> list[str]:
-    from kubedrill.clusters.cluster import local_platform
-    from kubedrill.terminal.console import Console
+    from kubedrill.cluster.operate.cluster import local_platform
+    from kubedrill.system.terminal.console import Console
 
     cluster = _choose_cluster(typed_cluster)
     nodes = local_platform(Console()).provider.nodes(cluster)
@@ -105,9 +105,9 @@ def _list_nodes(typed_cluster: str) -> list[str]:
 
 
 def _list_checkpoints(typed_cluster: str) -> list[str]:
-    from kubedrill.clusters.cluster import local_platform
-    from kubedrill.providers.base import CheckpointStore
-    from kubedrill.terminal.console import Console
+    from kubedrill.cluster.nodes.base import CheckpointStore
+    from kubedrill.cluster.operate.cluster import local_platform
+    from kubedrill.system.terminal.console import Console
 
     provider = local_platform(Console()).provider
     if not isinstance(provider, CheckpointStore):
@@ -116,49 +116,49 @@ def _list_checkpoints(typed_cluster: str) -> list[str]:
 
 
 def _list_providers(_: str) -> list[str]:
-    from kubedrill.config import node_kinds
+    from kubedrill.cluster.config import node_kinds
 
     return list(node_kinds.KINDS)
 
 
 def _list_versions(_: str) -> list[str]:
-    from kubedrill.config import versions
+    from kubedrill.cluster.config import versions
 
     return list(versions.kubernetes_minors())
 
 
 def _list_ansible_versions(_: str) -> list[str]:
-    from kubedrill.runbooks.ansible_versions import releases
+    from kubedrill.production.runbook.ansible_versions import releases
 
     return list(releases.RELEASES)
 
 
 def _list_sources(_: str) -> list[str]:
-    from kubedrill.images.selection import choices
+    from kubedrill.cluster.images.selection import choices
 
     return list(choices.SOURCES)
 
 
 def _list_components(_: str) -> list[str]:
-    from kubedrill.inspect import known
+    from kubedrill.learn.inspect import known
 
     return list(known.NAMES)
 
 
 def _list_endpoints(_: str) -> list[str]:
-    from kubedrill.endpoints import directory
+    from kubedrill.production.endpoint import directory
 
     return list(directory.NAMES)
 
 
 def _list_endpoint_faults(_: str) -> list[str]:
-    from kubedrill.endpoints import causes
+    from kubedrill.production.endpoint import causes
 
     return list(causes.FAULTS)
 
 
 def _list_severities(_: str) -> list[str]:
-    from kubedrill.checkup import findings
+    from kubedrill.apps.checkup import findings
 
     return [*findings.SEVERITIES, "never"]
 

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 from kubedrill.system import dry_run, endings, locks, paths
 from kubedrill.system.masking import masks
 from kubedrill.system.parent import Parent
-from kubedrill.terminal import command_line
-from kubedrill.terminal.console import mask_tracebacks
+from kubedrill.system.terminal import command_line
+from kubedrill.system.terminal.console import mask_tracebacks
 
 if TYPE_CHECKING:
-    from kubedrill.scenario.request import DrillRequest
+    from kubedrill.drill.run.request import DrillRequest
 
 _EXIT_ABORTED = 1
 
@@ -46,7 +46,7 @@ def run(request: object, reply: Callable[[object], None]) -> int:
     import pytest
 
     from kubedrill.cli.drill_runs.session import CommandSession
-    from kubedrill.scenario.request import DrillRequest
+    from kubedrill.drill.run.request import DrillRequest
 
     assert isinstance(request, DrillRequest)
     masks.import_values(request.registered)
@@ -65,7 +65,7 @@ def run(request: object, reply: Callable[[object], None]) -> int:
 
 def _allow_project_imports(request: DrillRequest) -> None:
     """Let a user's drills and conftest.py import from their project, after all else on sys.path."""
-    from kubedrill.scenario import discovery
+    from kubedrill.drill.run import discovery
 
     for directory in request.directories:
         if directory != discovery.built_in_directory():

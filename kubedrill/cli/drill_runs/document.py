@@ -14,11 +14,11 @@ from typing import Any
 
 from kubedrill.cli import dry
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.errors import KubedrillError
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, formats, live_line
-from kubedrill.terminal.console import raw
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import raw
 
 # The version of the JSON format.
 SCHEMA = 1

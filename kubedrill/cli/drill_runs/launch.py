@@ -8,13 +8,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import endings, live_line, python, shell
 from kubedrill.system.masking import masks
 from kubedrill.system.shell import TerminalExit
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 _CHILD_MODULE = "kubedrill.cli.drill_runs.child"
 

@@ -8,12 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, paths
 
 if TYPE_CHECKING:
-    from kubedrill.results.run import Run
+    from kubedrill.drill.results.run import Run
 
 
 class Ledger:
@@ -68,7 +68,7 @@ class Ledger:
 
     def add_run(self, run: Run, directory: Path) -> None:
         """Add the outcome of a run that was executed in this process, and not in a child."""
-        from kubedrill.judge.words import sentences
+        from kubedrill.drill.judge.words import sentences
 
         reason = sentences.describe_verdict(run)
         page = directory / "index.html"
@@ -95,8 +95,8 @@ class Ledger:
 
     def _save_junit_file(self) -> None:
         """Write the JUnit file of the drills without a report. If none is left, remove the file."""
-        from kubedrill.report import junit
-        from kubedrill.results import run_directories
+        from kubedrill.drill.report import junit
+        from kubedrill.drill.results import run_directories
 
         unfinished = [outcome for outcome in self.outcomes if outcome.report is None]
         has_nothing_to_change = not unfinished and self._junit_file is None

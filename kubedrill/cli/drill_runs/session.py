@@ -7,10 +7,10 @@ from collections.abc import Callable
 import pytest
 
 from kubedrill.cli import drill_summary
-from kubedrill.scenario.pytest_plugin import REQUEST, DrillItem
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.cli.drill_runs.pytest_plugin import REQUEST, DrillItem
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import endings
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 
 class CommandSession:

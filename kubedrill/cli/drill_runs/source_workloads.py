@@ -12,18 +12,18 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from kubedrill.checkup import live, prediction
-from kubedrill.checkup.findings import Disruption
-from kubedrill.checkup.prediction import WorkloadPrediction
-from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.remote.login import Login
-from kubedrill.remote.rights import Kubectl
-from kubedrill.results import run_files
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.apps.checkup import live, prediction
+from kubedrill.apps.checkup.findings import Disruption
+from kubedrill.apps.checkup.prediction import WorkloadPrediction
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.production.shared.login import Login
+from kubedrill.production.shared.rights import Kubectl
 from kubedrill.system import live_line
+from kubedrill.system.errors import CommandFailed, KubedrillError
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console, several
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.terminal.console import Console, several
+from kubedrill.system.terminal.terminal_text import printable
 
 FAULT_BY_DRILL = {
     "drain": Disruption.DRAIN,

@@ -13,15 +13,15 @@ from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import scenario as command
 from kubedrill.cli.own_night import flags
 from kubedrill.cli.task import CommandTask
-from kubedrill.config.spec import ClusterSpec, did_you_mean
-from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.matrix.drill_file import DrillFile, FileEntry, FileProblem, FlagValue
-from kubedrill.scenario import Scenario, discovery
-from kubedrill.scenario import settings as cluster_settings
-from kubedrill.scenario.fitting import new_cluster
-from kubedrill.scenario.request import DrillRequest
-from kubedrill.terminal.command_line import CommandLine
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config.spec import ClusterSpec, did_you_mean
+from kubedrill.drill.nightly.drill_file import DrillFile, FileEntry, FileProblem, FlagValue
+from kubedrill.drill.run import Scenario, discovery
+from kubedrill.drill.run import settings as cluster_settings
+from kubedrill.drill.run.fitting import new_cluster
+from kubedrill.drill.run.request import DrillRequest
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.terminal.command_line import CommandLine
+from kubedrill.system.terminal.console import Console
 
 
 @dataclass(frozen=True)

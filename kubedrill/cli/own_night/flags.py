@@ -13,7 +13,7 @@ from kubedrill.cli.declaration import (
     DefaultCluster,
 )
 from kubedrill.cli.task import CommandTask
-from kubedrill.matrix.drill_file import (
+from kubedrill.drill.nightly.drill_file import (
     AXES,
     DRILL,
     DRILLS,
@@ -22,8 +22,8 @@ from kubedrill.matrix.drill_file import (
     FlagValue,
     ScenarioFlag,
 )
-from kubedrill.scenario import settings as cluster_settings
-from kubedrill.terminal.console import raw
+from kubedrill.drill.run import settings as cluster_settings
+from kubedrill.system.terminal.console import raw
 
 _OWN_CLUSTERS_ONLY = "nobody watches a night, so it creates its clusters, and removes them"
 # Whole sections of the help are refused, so that a new flag in them is safe until it is listed in

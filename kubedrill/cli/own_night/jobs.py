@@ -13,15 +13,15 @@ from pathlib import Path
 from kubedrill.cli.own_night import flags
 from kubedrill.cli.own_night.combinations import EntryVariant, FileCheck, Runnable
 from kubedrill.cli.task import CommandTask
-from kubedrill.config import versions
-from kubedrill.errors import KubedrillError
-from kubedrill.matrix import config, drill_file
-from kubedrill.matrix.config import Table
-from kubedrill.matrix.plan import Group, Job, MatrixPlan, Skipped, estimate_own_job_minutes
-from kubedrill.scenario import discovery
+from kubedrill.cluster.config import versions
+from kubedrill.drill.nightly import config, drill_file
+from kubedrill.drill.nightly.config import Table
+from kubedrill.drill.nightly.plan import Group, Job, MatrixPlan, Skipped, estimate_own_job_minutes
+from kubedrill.drill.run import discovery
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console
-from kubedrill.terminal.terminal_text import printable
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.terminal_text import printable
 
 # A job's name is part of file names, which have at most 255 bytes.
 _MAX_NAME_BYTES = 160

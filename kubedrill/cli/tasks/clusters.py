@@ -15,7 +15,7 @@ from kubedrill.cli.task import (
     console,
     task,
 )
-from kubedrill.errors import InvalidSpec
+from kubedrill.system.errors import InvalidSpec
 
 # What `down` deletes, for the text of `--dry`.
 _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig entry"

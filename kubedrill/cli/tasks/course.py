@@ -6,7 +6,7 @@ from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import NAME_HELP, UNNAMED, console, task
-from kubedrill.terminal.hints import name_flag
+from kubedrill.system.terminal.hints import name_flag
 
 
 @task(
@@ -111,7 +111,7 @@ def course(
         return 0
     from kubedrill.cli.commands import course as course_commands
     from kubedrill.cli.commands import exam as exam_commands
-    from kubedrill.errors import InvalidSpec
+    from kubedrill.system.errors import InvalidSpec
 
     # These flags exclude each other, except that `--exam --check` hands in an exam.
     course_commands.require_at_most_one_mode(break_, hint, check or exam, solution, undo, list)

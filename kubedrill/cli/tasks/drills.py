@@ -25,7 +25,7 @@ from kubedrill.cli.task import (
     task,
 )
 from kubedrill.system.paths import expand_home
-from kubedrill.terminal import command_line
+from kubedrill.system.terminal import command_line
 
 # The type of a flag that may be given several times.
 _Repeated = Sequence[str] | None
@@ -322,7 +322,7 @@ def measure(
     """
     from kubedrill.cli.commands import remote
     from kubedrill.cli.drill_runs import document
-    from kubedrill.scenario.user_services.watching import Watching
+    from kubedrill.drill.run.user_services.watching import Watching
 
     with document.reporting("measure", as_json=json) as ledger:
         watching = Watching.of(
@@ -504,9 +504,9 @@ def rehearse(
         kubedrill rehearse --filename k8s/ --needs operator.yaml
         kubedrill rehearse --chart ./chart --from origin/main --event release --event rollback
     """
+    from kubedrill.apps.rehearsal.plan import settings
     from kubedrill.cli.commands import rehearse as command
     from kubedrill.cli.drill_runs import document
-    from kubedrill.rehearsal.plan import settings
 
     # These flags may also be keys in the file of --config.
     flags = {

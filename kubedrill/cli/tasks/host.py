@@ -92,7 +92,7 @@ def doctor(
         kubedrill doctor --control-planes 3
         kubedrill doctor --context prod
     """
-    from kubedrill.config.node_kinds import KINDS
+    from kubedrill.cluster.config.node_kinds import KINDS
 
     has_nodes_in_pods = provider in KINDS and KINDS[provider].is_pod
     is_about_other_cluster = any((context, kubeconfig, allow, rbac, user, has_nodes_in_pods))

@@ -201,8 +201,8 @@ def checkup(
         kubedrill checkup --namespace shop --patch fixes.yaml
         kubedrill checkup --context prod
     """
-    from kubedrill.checkup.gate import CheckupGate
-    from kubedrill.errors import InvalidSpec
+    from kubedrill.apps.checkup.gate import CheckupGate
+    from kubedrill.system.errors import InvalidSpec
 
     gate = CheckupGate(accept or (), fail_on, allow or (), only_new)
     if only_new and not from_:
@@ -213,8 +213,8 @@ def checkup(
         )
     has_chart_flags = any((chart, values, set, api_versions, kubernetes, release_name))
     if filename or has_chart_flags:
-        from kubedrill.application.releases.versions import Sources
         from kubedrill.cli.commands import checkup_files
+        from kubedrill.cluster.manifests.releases.versions import Sources
 
         cluster_flags = (context, kubeconfig, name, prove, image, pull_secret, delete_emptydir_data)
         if any(cluster_flags):

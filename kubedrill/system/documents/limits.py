@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from kubedrill.errors import InvalidSpec
+from kubedrill.system.errors import InvalidSpec
 
 MAX_PROBLEMS = 20
 _MAX_PROBLEM_LENGTH = 1000

@@ -9,16 +9,16 @@ import pytest
 import requests
 from workload import kubectl
 
-from kubedrill.clusters import checkpoints, cluster, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load
-from kubedrill.clusters.data import node_data
-from kubedrill.clusters.health import status
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.components import storage
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.components import storage
+from kubedrill.cluster.operate import checkpoints, cluster, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load
+from kubedrill.cluster.operate.data import node_data
+from kubedrill.cluster.operate.health import status
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}

@@ -6,13 +6,13 @@ import os
 
 import pytest
 
-from kubedrill.application.sources.files import ManifestFile
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.manifests.sources.files import ManifestFile
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPREAD = """

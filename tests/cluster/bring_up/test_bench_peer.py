@@ -11,8 +11,8 @@ import pytest
 from kubedrill.bench import application, compare
 from kubedrill.bench.kind import clusters, config
 from kubedrill.cli.commands import bench
-from kubedrill.clusters.cluster import Platform
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 

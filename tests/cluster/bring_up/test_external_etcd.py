@@ -10,15 +10,15 @@ from members import lose_and_replace
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill import inspect
-from kubedrill.clusters import lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.faults import targets
-from kubedrill.kube.components import etcd
-from kubedrill.scenario import runner
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.kube.components import etcd
+from kubedrill.cluster.operate import lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.drill.faults import targets
+from kubedrill.drill.run import runner
+from kubedrill.learn import inspect
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 2, "etcd": "external"}

@@ -18,27 +18,27 @@ from operator_login import operator
 from random_layers import directory, entry
 from workload import bootstrap_list, bootstrapped, in_pod, kubectl, manifest, running
 
-from kubedrill.clusters import lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load, registry
-from kubedrill.clusters.health import host_sysctls, logs
-from kubedrill.errors import Busy, InvalidSpec, NotFound
-from kubedrill.faults.temporary import listed
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci, push
-from kubedrill.images.nodes import store
-from kubedrill.kube import checks, client
-from kubedrill.kube.access import kubeconfig
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.providers.files import tar_of
-from kubedrill.remote import cluster as foreign
-from kubedrill.scenario import runner
-from kubedrill.scenario.measure import measurement
-from kubedrill.scenario.other_clusters.remote_lab import PARTS
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci, push
+from kubedrill.cluster.images.nodes import store
+from kubedrill.cluster.kube import checks, client
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes.files import tar_of
+from kubedrill.cluster.operate import lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load, registry
+from kubedrill.cluster.operate.health import host_sysctls, logs
+from kubedrill.drill.faults.temporary import listed
+from kubedrill.drill.run import runner
+from kubedrill.drill.run.measure import measurement
+from kubedrill.production.shared import cluster as foreign
+from kubedrill.production.shared.drills.remote_lab import PARTS
 from kubedrill.system import locks, shell
+from kubedrill.system.errors import Busy, InvalidSpec, NotFound
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {

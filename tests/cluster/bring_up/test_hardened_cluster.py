@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 from drilling import passes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube import timers
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.providers.base import Node
+from kubedrill.cluster.kube import timers
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FILE = paths.repository() / "tests" / "data" / "kubeadm" / "hardened.yaml"

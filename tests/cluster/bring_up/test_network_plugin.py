@@ -17,17 +17,17 @@ import yaml
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill.clusters import down, lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
-from kubedrill.judge.words import sentences
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.scenario import runner
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.run import runner
+from kubedrill.system.errors import Hopeless, InvalidSpec, KubedrillError
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 # Slow: flannel's own CNI plugin is compiled.
 pytestmark = [

@@ -13,15 +13,15 @@ import pytest
 import upstream_flannel
 from workload import kubectl
 
-from kubedrill.clusters import cluster, lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.errors import MissingPrerequisite
-from kubedrill.images.formats import oci
-from kubedrill.scenario.pool import Pool
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.operate import cluster, lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.drill.run.pool import Pool
+from kubedrill.system.errors import MissingPrerequisite
+from kubedrill.system.terminal.console import Console
 
 # Slow: flannel's own CNI plugin is compiled.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

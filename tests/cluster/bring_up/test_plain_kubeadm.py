@@ -11,13 +11,13 @@ import plain_kubeadm
 import pytest
 from allowed_differences import list_allowances, list_violations
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.add_ons.applications import ESSENTIALS_DIRECTORY
-from kubedrill.clusters.add_ons.deferred_manifests import APPLIED_MARKER
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.add_ons.applications import ESSENTIALS_DIRECTORY
+from kubedrill.cluster.operate.add_ons.deferred_manifests import APPLIED_MARKER
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 

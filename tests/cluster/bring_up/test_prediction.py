@@ -11,10 +11,10 @@ import pytest
 import yaml
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.loading import spec_loader
-from kubedrill.results.run_files import load
-from kubedrill.scenario import workload
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results.run_files import load
+from kubedrill.drill.run import workload
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 

@@ -11,21 +11,21 @@ from dataclasses import replace
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.application.sources.files import ManifestFile
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health.status import cluster_status
-from kubedrill.clusters.user_manifests import UserManifests
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.errors import FaultRefused
-from kubedrill.faults.injection import inject
-from kubedrill.faults.node.memory import FillMemory
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
-from kubedrill.kube.network import to_yaml
-from kubedrill.scenario import workload
-from kubedrill.scenario.lab import Lab
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.cluster.manifests.sources.files import ManifestFile
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health.status import cluster_status
+from kubedrill.cluster.operate.user_manifests import UserManifests
+from kubedrill.drill.faults.errors import FaultRefused
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.node.memory import FillMemory
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import workload
+from kubedrill.drill.run.lab import Lab
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {

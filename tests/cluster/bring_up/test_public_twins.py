@@ -8,12 +8,12 @@ from pathlib import Path
 import public_clusters
 import pytest
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import KubedrillError
-from kubedrill.kube.client import Kube
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [
     pytest.mark.engine,

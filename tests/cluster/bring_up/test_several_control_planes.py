@@ -9,15 +9,15 @@ import json
 import pytest
 from workload import bootstrap_list, bootstrapped, in_pod, kubectl, manifest, running
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.kube.client import Kube
-from kubedrill.kube.components.etcd import ETCDCTL, LIST, started
-from kubedrill.kube.components.loadbalancer import ANYWAY
-from kubedrill.providers.docker.labels import LOST
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.kube.components.etcd import ETCDCTL, LIST, started
+from kubedrill.cluster.kube.components.loadbalancer import ANYWAY
+from kubedrill.cluster.nodes.docker.labels import LOST
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 3, "workers": 1, "proxyMode": "nftables", "flannelBackend": "host-gw"}

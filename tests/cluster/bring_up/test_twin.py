@@ -12,14 +12,14 @@ import pytest
 import yaml
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import versions
-from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.results.run import Run
-from kubedrill.results.run_files import load
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.kube.client import ApiUnavailable, Kube
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.twin.components import comparison, live
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.results.run_files import load
 from kubedrill.system import shell
 from kubedrill.system.wait import until
-from kubedrill.twin.components import comparison, live
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1, "kubernetes": versions.PREVIOUS}

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 from verdicts import demand
 
-from kubedrill.clusters import cluster, down, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.loading import spec_loader
-from kubedrill.results.run_files import load
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import cluster, down, up
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.drill.results.run_files import load
 from kubedrill.system import shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SHAPES = {

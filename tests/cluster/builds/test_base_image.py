@@ -21,16 +21,16 @@ from pathlib import Path
 import minimal_images
 import pytest
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.host.docker import base_images
-from kubedrill.images import build, workshop
-from kubedrill.images.formats import push
-from kubedrill.images.nodes import node_image, rootfs
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.host.docker import base_images
+from kubedrill.cluster.images import build, workshop
+from kubedrill.cluster.images.formats import push
+from kubedrill.cluster.images.nodes import node_image, rootfs
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 PASSWORD = "only-for-the-build"

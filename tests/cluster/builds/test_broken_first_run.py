@@ -18,19 +18,19 @@ import minimal_images
 import official_sites
 import pytest
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config import parts, versions
-from kubedrill.errors import BuildFailed, KubedrillError
-from kubedrill.host.docker import base_images
-from kubedrill.images import build
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import node_image, rootfs, store
-from kubedrill.images.prebuilt import official_downloads
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.config import parts, versions
+from kubedrill.cluster.host.docker import base_images
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.images.prebuilt import official_downloads
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import BuildFailed, KubedrillError
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 VERSION = versions.FIXED[versions.DEFAULT]

@@ -9,12 +9,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config import versions
-from kubedrill.images import build
-from kubedrill.images.compiled import components
-from kubedrill.results import porcupine
-from kubedrill.results.linearizability import MISSING_VALUE, Operation, summarize_numbers
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.drill.results import porcupine
+from kubedrill.drill.results.linearizability import MISSING_VALUE, Operation, summarize_numbers
 
 pytestmark = pytest.mark.engine
 WRITE = Operation(

@@ -12,7 +12,7 @@ from engine_checks import BUILD, NAME, UP
 from engines import Docker26
 from second_engine import SecondEngine
 
-from kubedrill.images.nodes import store
+from kubedrill.cluster.images.nodes import store
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.root]
 

@@ -12,14 +12,14 @@ import pytest
 from drilling import DRILLS
 from verdicts import demand
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import versions
-from kubedrill.images import build
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.scenario import runner
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images import build
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.drill.run import runner
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 

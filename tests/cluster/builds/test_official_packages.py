@@ -17,26 +17,26 @@ import pytest
 from packages_builder import make_builder
 from workload import kubectl
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.add_ons import services, upstream
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import registry
-from kubedrill.config import parts, versions
-from kubedrill.faults.temporary import listed
-from kubedrill.images import build, prune
-from kubedrill.images.builder import Builder
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import rootfs
-from kubedrill.images.prebuilt import official_downloads, official_packages
-from kubedrill.kube import client
-from kubedrill.kube.client import Kube
-from kubedrill.kube.components import storage
-from kubedrill.kube.components.etcd import ETCDCTL, ETCDUTL
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.config import parts, versions
+from kubedrill.cluster.images import build, prune
+from kubedrill.cluster.images.builder import Builder
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.images.prebuilt import official_downloads, official_packages
+from kubedrill.cluster.kube import client
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.kube.components import storage
+from kubedrill.cluster.kube.components.etcd import ETCDCTL, ETCDUTL
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.add_ons import services, upstream
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import registry
+from kubedrill.drill.faults.temporary import listed
 from kubedrill.system import paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 # Slow: the fake serves kwok, the registry and MetalLB, which are compiled first.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -17,19 +17,19 @@ import pytest
 import saved_builds
 import yaml
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config import versions
-from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
-from kubedrill.host import facts
-from kubedrill.images import build
-from kubedrill.images.build import Built
-from kubedrill.images.formats import oci, push
-from kubedrill.images.nodes import store
-from kubedrill.images.saved import loaded, loading, saved_build, saved_location, saving
-from kubedrill.images.saved.saved_location import BuildFile, InRegistry
-from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.providers.files import tar_of
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.build import Built
+from kubedrill.cluster.images.formats import oci, push
+from kubedrill.cluster.images.nodes import store
+from kubedrill.cluster.images.saved import loaded, loading, saved_build, saved_location, saving
+from kubedrill.cluster.images.saved.saved_location import BuildFile, InRegistry
+from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
+from kubedrill.cluster.nodes.files import tar_of
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import parallel, paths, shell
+from kubedrill.system.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.engine

@@ -17,9 +17,9 @@ import tiny_inputs
 from stock_kernel import URL, WWW, Machine
 from tiny_inputs import NAME, below
 
-from kubedrill.host import bridge_filter
-from kubedrill.images.prebuilt import debian_programs
-from kubedrill.images.saved import saving
+from kubedrill.cluster.host import bridge_filter
+from kubedrill.cluster.images.prebuilt import debian_programs
+from kubedrill.cluster.images.saved import saving
 from kubedrill.system import paths
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]

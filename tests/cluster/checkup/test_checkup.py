@@ -12,24 +12,24 @@ from typing import Any
 import pytest
 from workload import kubectl
 
-from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import live, proof, rules
-from kubedrill.checkup.fixes import patch_file
-from kubedrill.checkup.rules import Finding
-from kubedrill.clusters import publishing
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.network import to_yaml
-from kubedrill.remote import cluster as foreign
-from kubedrill.remote.cluster import ForeignCluster
-from kubedrill.remote.login import Login
-from kubedrill.results.run import Run
-from kubedrill.scenario import Scenario, runner, workload
-from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.apps.checkup import live, proof, rules
+from kubedrill.apps.checkup.fixes import patch_file
+from kubedrill.apps.checkup.rules import Finding
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.cluster.manifests.workloads import Inventory
+from kubedrill.cluster.operate import publishing
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import Scenario, runner, workload
+from kubedrill.drill.run.lab import Lab
+from kubedrill.production.shared import cluster as foreign
+from kubedrill.production.shared.cluster import ForeignCluster
+from kubedrill.production.shared.drills import remote_lab
+from kubedrill.production.shared.login import Login
 from kubedrill.system.shell import Result
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 # Slow: a dozen drills.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -7,7 +7,7 @@ import json
 import pytest
 from refused_objects import ACCEPTED, REFUSED
 
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.cluster.operate.cluster import Cluster
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 0}

@@ -17,10 +17,10 @@ from refused_objects import CLAIM
 from sound_files import APP, CONTAINER, POD, SERVICE, TEMPLATE, WEB, Item, edit, make
 from workload import kubectl
 
-from kubedrill.application.api_server import defaults
-from kubedrill.application.releases import versions
-from kubedrill.checkup import immutable, rules
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.apps.checkup import immutable, rules
+from kubedrill.cluster.manifests.api_server import defaults
+from kubedrill.cluster.manifests.releases import versions
+from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.system import shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

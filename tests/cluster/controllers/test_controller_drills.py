@@ -10,17 +10,17 @@ from verdicts import demand
 from workload import kubectl
 
 from kubedrill.api import HELLO_IMAGE, Objects, to_yaml
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.judge.findings import controllers
-from kubedrill.judge.findings.controllers import ControllerRow, ReactionTime
-from kubedrill.judge.words import sentences
-from kubedrill.kube.access import rbac
-from kubedrill.results.run import Run
-from kubedrill.scenario import runner
-from kubedrill.scenario.controllers import audit_switch
-from kubedrill.scenario.lab import Lab
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.kube.access import rbac
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.judge.findings.controllers import ControllerRow, ReactionTime
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import runner
+from kubedrill.drill.run.controllers import audit_switch
+from kubedrill.drill.run.lab import Lab
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.judge.findings import controllers
-from kubedrill.judge.findings.controllers import ReactionTime
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.judge.findings.controllers import ReactionTime
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 2}

@@ -10,8 +10,8 @@ from operator_shapes import TRUTH, build_image, list_objects
 from rehearsing import rehearse
 
 from kubedrill.api import to_yaml
-from kubedrill.judge.findings import controllers
-from kubedrill.results.run import Run
+from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 REACTION = {

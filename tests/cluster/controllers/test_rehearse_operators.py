@@ -18,13 +18,13 @@ from rehearsing import rehearse
 from verdicts import demand
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import KubedrillError
-from kubedrill.judge.findings import controllers
-from kubedrill.judge.findings.controllers import ControllerRow, ReactionTime
-from kubedrill.judge.words import sentences
-from kubedrill.results.run import Run
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.judge.findings.controllers import ControllerRow, ReactionTime
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.results.run import Run
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

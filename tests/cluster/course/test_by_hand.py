@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cli.commands import course, operations
-from kubedrill.clusters import cluster, down, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.errors import KubedrillError
-from kubedrill.loading import spec_loader
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import cluster, down, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = f"by-hand-{os.getpid()}"

@@ -14,15 +14,15 @@ from pathlib import Path
 import pytest
 from verdicts import demand
 
-from kubedrill.clusters import down
-from kubedrill.clusters.cluster import Platform
-from kubedrill.course import syllabus as course
-from kubedrill.course.syllabus import LessonCommand
-from kubedrill.errors import KubedrillError
-from kubedrill.results import run_files
+from kubedrill.cluster.operate import down
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.drill.results import run_files
+from kubedrill.learn.course import syllabus as course
+from kubedrill.learn.course.syllabus import LessonCommand
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # A learner's own clusters may have the names of the lessons.

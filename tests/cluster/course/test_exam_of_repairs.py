@@ -7,11 +7,11 @@ import sys
 
 import pytest
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, exam, practice, steps, study
-from kubedrill.faults.undo.journal import Journal
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.learn.course import catalogue, exam, practice, steps, study
 from kubedrill.system import paths, shell
-from kubedrill.terminal.console import raw
+from kubedrill.system.terminal.console import raw
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

@@ -16,13 +16,13 @@ from documented import DOCS
 from manual import APPLICATION, commands, followed
 from verdicts import demand
 
-from kubedrill.clusters import down
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.images.compiled import components
-from kubedrill.results import run_files
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.operate import down
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.drill.results import run_files
 from kubedrill.system import paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 README = (paths.repository() / "README.md").read_text()

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import cluster
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.course import node_ssh, tools
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.learn.course import node_ssh, tools
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 1, "workers": 1}

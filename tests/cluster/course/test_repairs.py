@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.clusters import cluster, down, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import catalogue, exam, practice, steps, study
-from kubedrill.course.catalogue import Cheat, CourseLab, LabCheck
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.changes import Script
-from kubedrill.faults.undo.journal import Journal
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.operate import cluster, down, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.drill.faults.changes import Script
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.learn.course import catalogue, exam, practice, steps, study
+from kubedrill.learn.course.catalogue import Cheat, CourseLab, LabCheck
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import CheckResult, until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

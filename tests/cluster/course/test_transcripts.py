@@ -11,13 +11,13 @@ import pytest
 import transcripts
 from verdicts import demand
 
-from kubedrill.clusters import down
-from kubedrill.clusters.cluster import Platform
-from kubedrill.results import run_files
-from kubedrill.results.outcomes import EXIT_STATUS
-from kubedrill.scenario import runner
+from kubedrill.cluster.operate import down
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.outcomes import EXIT_STATUS
+from kubedrill.drill.run import runner
 from kubedrill.system import paths, shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 ROOT = paths.repository()

@@ -15,16 +15,16 @@ import pytest
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill.addons import manager
-from kubedrill.clusters.add_ons import addon_manifests as manifests
-from kubedrill.clusters.add_ons import metrics_server
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
-from kubedrill.scenario import Scenario, discovery, runner
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate.add_ons import addon_manifests as manifests
+from kubedrill.cluster.operate.add_ons import metrics_server
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import Scenario, discovery, runner
+from kubedrill.learn.addons import manager
 from kubedrill.system import paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

@@ -13,14 +13,14 @@ from typing import Any
 
 import pytest
 
-from kubedrill.errors import InvalidSpec
-from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.providers.files import tar_of
-from kubedrill.runbooks import ansible_call, ansible_image, files, loading, work
-from kubedrill.runbooks.assets import read_asset
-from kubedrill.runbooks.inventory import InventoryNode
-from kubedrill.runbooks.preparation import HOME
-from kubedrill.runbooks.runbook import EXAMPLE, Runbook
+from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
+from kubedrill.cluster.nodes.files import tar_of
+from kubedrill.production.runbook import ansible_call, ansible_image, files, loading, work
+from kubedrill.production.runbook.assets import read_asset
+from kubedrill.production.runbook.inventory import InventoryNode
+from kubedrill.production.runbook.preparation import HOME
+from kubedrill.production.runbook.runbook import EXAMPLE, Runbook
+from kubedrill.system.errors import InvalidSpec
 
 pytestmark = [pytest.mark.engine, pytest.mark.slow]
 each_version = pytest.mark.parametrize("version", ansible_image.VERSIONS)

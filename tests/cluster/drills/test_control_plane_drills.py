@@ -9,9 +9,9 @@ from collections.abc import Callable
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.scenario.lab import Lab
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run.lab import Lab
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 2}

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from copied_drills import copy_drills
 
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.system import shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

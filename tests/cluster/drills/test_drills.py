@@ -14,19 +14,19 @@ import pytest
 from drilling import DRILLS, control, function
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.model import NotUndone
-from kubedrill.faults.network import DropForward
-from kubedrill.judge.words import sentences
-from kubedrill.kube.components.loadbalancer import CONFIG_PATH
-from kubedrill.providers.nodes import filter_by_role
-from kubedrill.results import linearizability, run_files
-from kubedrill.results.run import Run
-from kubedrill.scenario import Scenario, runner, workload
-from kubedrill.scenario.lab import Lab, names
-from kubedrill.scenario.rejudge import rejudge
-from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.kube.components.loadbalancer import CONFIG_PATH
+from kubedrill.cluster.nodes.nodes import filter_by_role
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.model import NotUndone
+from kubedrill.drill.faults.network import DropForward
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.results import linearizability, run_files
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import Scenario, runner, workload
+from kubedrill.drill.run.lab import Lab, names
+from kubedrill.drill.run.rejudge import rejudge
+from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 # One cluster that fits all of them: three control planes, and the short grace period of

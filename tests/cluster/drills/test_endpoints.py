@@ -18,17 +18,17 @@ from production import PRODUCTION, has_reached_production
 from verdicts import demand
 
 from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.endpoints import causes, layout
-from kubedrill.endpoints.directory import read as read_setup
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.judge.words import sentences
-from kubedrill.results import run_files
-from kubedrill.results.run import Run, Verdict
-from kubedrill.scenario import endpoint_swap, runner
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.run import Run, Verdict
+from kubedrill.drill.run import runner
+from kubedrill.production.endpoint import causes, endpoint_swap, layout
+from kubedrill.production.endpoint.directory import read as read_setup
 from kubedrill.system import shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.usefixtures("as_before")]
 SPEC = {"controlPlanes": 3, "workers": 2}

@@ -9,8 +9,8 @@ from __future__ import annotations
 import pytest
 from drilling import DRILLS, fails, function, passes
 
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = "cold-restart-engine"

@@ -10,10 +10,10 @@ import pytest
 from drilling import fails, function, passes
 from members import lose_and_replace
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube.components import etcd, static_manifest
-from kubedrill.scenario.lab import Lab
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.kube.components import etcd, static_manifest
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run.lab import Lab
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1}

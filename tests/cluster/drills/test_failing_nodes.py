@@ -12,10 +12,10 @@ import pytest
 from drilling import fails, function, passes
 
 from kubedrill.api import status
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.system import shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.errors import InvalidSpec
-from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.providers.files import tar_of
-from kubedrill.runbooks import ansible_call, ansible_image, files, loading, work
-from kubedrill.runbooks.assets import read_asset
-from kubedrill.runbooks.inventory import InventoryNode
-from kubedrill.runbooks.preparation import HOME
-from kubedrill.runbooks.progress import running_tasks
-from kubedrill.runbooks.progress.output import UNBUFFERED
-from kubedrill.runbooks.runbook import EXAMPLE, Runbook
+from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
+from kubedrill.cluster.nodes.files import tar_of
+from kubedrill.production.runbook import ansible_call, ansible_image, files, loading, work
+from kubedrill.production.runbook.assets import read_asset
+from kubedrill.production.runbook.inventory import InventoryNode
+from kubedrill.production.runbook.preparation import HOME
+from kubedrill.production.runbook.progress import running_tasks
+from kubedrill.production.runbook.progress.output import UNBUFFERED
+from kubedrill.production.runbook.runbook import EXAMPLE, Runbook
+from kubedrill.system.errors import InvalidSpec
 
 pytestmark = [pytest.mark.engine, pytest.mark.slow]
 NODES = [

@@ -17,14 +17,14 @@ from production import PRODUCTION, has_reached_production
 from verdicts import demand
 
 from kubedrill.api import Runbook, status
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.results.run import Run
-from kubedrill.scenario import runner
-from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import runner
+from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.system import paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 2}

@@ -7,13 +7,13 @@ from __future__ import annotations
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.clusters.add_ons import hollow_parts
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.clusters.up import up as bring_up
-from kubedrill.kube.client import Kube
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate.add_ons import hollow_parts
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.up import up as bring_up
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 COUNT = 100

@@ -9,10 +9,10 @@ from pathlib import Path
 import debian_13
 import pytest
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.firewall.rules import Purpose
-from kubedrill.providers.base import File
-from kubedrill.runbooks import preparation
+from kubedrill.cluster.firewall.rules import Purpose
+from kubedrill.cluster.nodes.base import File
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.production.runbook import preparation
 from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

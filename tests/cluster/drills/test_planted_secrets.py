@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.results import run_files
+from kubedrill.drill.results import run_files
 from kubedrill.system import paths, shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -11,10 +11,10 @@ from functools import partial
 import pytest
 
 from kubedrill.api import HELLO_IMAGE, KubedrillError, Node, StopNode, to_yaml
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.injection import inject
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

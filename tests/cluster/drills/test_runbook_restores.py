@@ -11,8 +11,8 @@ import pytest
 from runbook_runs import EXAMPLES, change_example, run_drill
 from verdicts import demand
 
-from kubedrill.config import versions
-from kubedrill.results.run import Run
+from kubedrill.cluster.config import versions
+from kubedrill.drill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 EXAMPLE = "restore-etcd.yml"

@@ -10,9 +10,9 @@ import pytest
 from runbook_runs import EXAMPLES, change_example, run_drill, without_task
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube.access import kubeconfig
-from kubedrill.results.run import Run
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # The cluster that `--like` reads.

@@ -7,15 +7,15 @@ from drilling import DRILLS, control, function
 from verdicts import demand
 
 from kubedrill.cli.commands import heal as heal_command
-from kubedrill.clusters import cluster
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.faults.model import ShrinkBack
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.scenario import runner
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.drill.faults.model import ShrinkBack
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import runner
 from kubedrill.system.locks import Owner
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

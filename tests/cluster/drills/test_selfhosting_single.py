@@ -7,12 +7,12 @@ from __future__ import annotations
 import pytest
 from verdicts import demand
 
-from kubedrill import inspect
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
-from kubedrill.scenario import Scenario, discovery, runner
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.run import Scenario, discovery, runner
+from kubedrill.learn import inspect
 from kubedrill.system import paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

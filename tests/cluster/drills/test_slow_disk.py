@@ -15,14 +15,14 @@ import pytest
 from drilling import fails, function, passes
 
 from kubedrill.api import Node, SlowDisk
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.injection import inject
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
-from kubedrill.kube.components import etcd, etcd_metrics, loadbalancer
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.kube.components import etcd, etcd_metrics, loadbalancer
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.system import shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1}

@@ -6,9 +6,9 @@ import pytest
 from drilling import DRILLS
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.scenario import runner
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run import runner
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = dict(DRILLS["node-failure-default"].needs)

@@ -8,13 +8,13 @@ import statistics
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import ipv6
-from kubedrill.faults.delay import SlowNetwork
-from kubedrill.faults.injection import inject
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config import ipv6
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.delay import SlowNetwork
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1, "ipFamily": "ipv6"}

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from drilling import DRILLS, passes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.scenario.fitting import rejections
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run.fitting import rejections
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 3, "nodes": {"worker-1": {"taints": ["dedicated=db:NoSchedule"]}}}

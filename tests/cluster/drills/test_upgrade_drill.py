@@ -11,23 +11,23 @@ import pytest
 import yaml
 from verdicts import demand
 
-from kubedrill.addons import manager
 from kubedrill.cli.commands import heal as heal_command
-from kubedrill.clusters import checkpoints, cluster, lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.clusters.upgrades import feature_gates, upgrade
-from kubedrill.config import versions
-from kubedrill.errors import InvalidSpec
-from kubedrill.faults.model import PutBack
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
-from kubedrill.scenario import Scenario, discovery, runner
-from kubedrill.scenario import lab as labs
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate import checkpoints, cluster, lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.cluster.operate.upgrades import feature_gates, upgrade
+from kubedrill.drill.faults.model import PutBack
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import Scenario, discovery, runner
+from kubedrill.drill.run import lab as labs
+from kubedrill.learn.addons import manager
 from kubedrill.system import paths
+from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.locks import Owner
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 DRILL = next(

@@ -8,14 +8,14 @@ import pytest
 from drilling import DRILLS, control, function
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube.network import to_yaml
-from kubedrill.results.run import Run
-from kubedrill.scenario import runner, workload
-from kubedrill.scenario.fitting import rejections
-from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import runner, workload
+from kubedrill.drill.run.fitting import rejections
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 3, "workers": 0, "extraArgs": DRILLS["node-failure"].needs["extraArgs"]}

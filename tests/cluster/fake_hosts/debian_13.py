@@ -12,7 +12,7 @@ from pathlib import Path
 import host_packages
 import pytest
 
-from kubedrill.host.prerequisites import Prerequisite
+from kubedrill.cluster.host.prerequisites import Prerequisite
 from kubedrill.system import paths, shell
 
 RELEASE = "trixie"

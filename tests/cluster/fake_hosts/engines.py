@@ -14,11 +14,11 @@ from typing import Any, Protocol
 
 import debian_13
 
-from kubedrill.config import parts
-from kubedrill.host import cache
-from kubedrill.host.go import go_toolchain
-from kubedrill.images import digest
-from kubedrill.images.prebuilt import conda_forge, debian_programs
+from kubedrill.cluster.config import parts
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.prebuilt import conda_forge, debian_programs
 from kubedrill.system import shell
 
 # runc is this machine's own: that of Debian 13 needs a newer C library than Debian 12 has.

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from kubedrill.images.nodes import rootfs
-from kubedrill.images.prebuilt import conda_forge, official_downloads
-from kubedrill.images.selection import choices, releases, sources
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.images.prebuilt import conda_forge, official_downloads
+from kubedrill.cluster.images.selection import choices, releases, sources
+from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.system import paths
 
 # Directories of the cache in which fakes end up.

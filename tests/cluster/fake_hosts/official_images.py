@@ -15,9 +15,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from kubedrill.host import facts
-from kubedrill.images.formats import oci
-from kubedrill.images.formats.push import Reference
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.formats.push import Reference
 
 # The user 'nonroot' of distroless.
 NONROOT = 65532

@@ -19,17 +19,17 @@ from official_images import publish_rootfs as publish_rootfs
 from sites_server import Sites as Sites
 from sites_server import served as served
 
-from kubedrill.clusters.add_ons import upstream
-from kubedrill.config import parts, versions
-from kubedrill.host import facts
-from kubedrill.images.builder import Builder
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci
-from kubedrill.images.formats.push import Reference
-from kubedrill.images.nodes import essentials, metallb, rootfs, store
-from kubedrill.images.prebuilt import pinned
-from kubedrill.images.selection import sources
-from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.cluster.config import parts, versions
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.images.builder import Builder
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.formats.push import Reference
+from kubedrill.cluster.images.nodes import essentials, metallb, rootfs, store
+from kubedrill.cluster.images.prebuilt import pinned
+from kubedrill.cluster.images.selection import sources
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.operate.add_ons import upstream
 from kubedrill.system import shell
 
 # Images of registry.k8s.io that are built on distroless/static.

@@ -19,8 +19,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.host import kubectl
-from kubedrill.host.docker import relay
+from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.host.docker import relay
 from kubedrill.system import shell
 from kubedrill.system.paths import repository
 from kubedrill.system.shell import Result

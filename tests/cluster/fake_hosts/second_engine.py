@@ -18,10 +18,10 @@ import debian_13
 import host_packages
 from engines import Launch, TestedEngine
 
-from kubedrill.errors import KubedrillError
-from kubedrill.host import cache, prerequisites
-from kubedrill.host.docker import docker_socket
+from kubedrill.cluster.host import cache, prerequisites
+from kubedrill.cluster.host.docker import docker_socket
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.wait import until
 
 # The new /run hides the sockets and pid files of this machine's Docker and containerd, and

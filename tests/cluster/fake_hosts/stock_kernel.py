@@ -16,9 +16,9 @@ import debian_13
 import host_packages
 from host.processors import AMD64
 
-from kubedrill.host import cache
-from kubedrill.images import digest
-from kubedrill.images.nodes import rootfs
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import rootfs
 from kubedrill.system import shell
 
 # The VM serves the files below WWW at URL.

@@ -10,7 +10,7 @@ import tarfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from kubedrill.images.formats import oci
+from kubedrill.cluster.images.formats import oci
 from kubedrill.system import shell
 
 # The package, its only binary, and the image have this name. Binaries print it.

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.results import run_files
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.drill.results import run_files
 from kubedrill.system import shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

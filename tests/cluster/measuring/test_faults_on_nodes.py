@@ -19,28 +19,28 @@ from peers import CLOSED, REFUSAL, RESPONSE, SILENCE
 from workload import in_pod, kubectl, manifest, running
 
 from kubedrill.api import Fault, KillPod, PowerOff, ServiceDown, SlowService
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import targets
-from kubedrill.faults.errors import FaultRefused
-from kubedrill.faults.injection import inject
-from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.faults.node.nodes import KillNode, PauseNode, StopNode
-from kubedrill.faults.node.processes import KillProcess, StopUnit
-from kubedrill.faults.node.scheduling import Cordon, Drain
-from kubedrill.faults.perform import perform
-from kubedrill.faults.pods import RemoveStaticPod
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.doctor import exit_code
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.client import Kube, PodSnapshot
-from kubedrill.providers.base import Node
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.remote import cluster as foreign
-from kubedrill.remote import doctor, hand, rights
-from kubedrill.remote.faults import SilenceNode
-from kubedrill.remote.node import RemoteNodes
-from kubedrill.remote.safeguards import explain_refusals
-from kubedrill.remote.switch import SelfHealing
+from kubedrill.cluster.host.doctor import exit_code
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.client import Kube, PodSnapshot
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults import targets
+from kubedrill.drill.faults.errors import FaultRefused
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.drill.faults.node.nodes import KillNode, PauseNode, StopNode
+from kubedrill.drill.faults.node.processes import KillProcess, StopUnit
+from kubedrill.drill.faults.node.scheduling import Cordon, Drain
+from kubedrill.drill.faults.perform import perform
+from kubedrill.drill.faults.pods import RemoveStaticPod
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.production.shared import cluster as foreign
+from kubedrill.production.shared import doctor, hand, rights
+from kubedrill.production.shared.faults import SilenceNode
+from kubedrill.production.shared.node import RemoteNodes
+from kubedrill.production.shared.safeguards import explain_refusals
+from kubedrill.production.shared.switch import SelfHealing
 from kubedrill.system import paths, shell
 from kubedrill.system.locks import Owner
 from kubedrill.system.wait import until
@@ -49,12 +49,12 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}
 BREAKS = """
 import signal, sys
-from kubedrill.clusters import cluster
-from kubedrill.faults.injection import inject
-from kubedrill.faults.network import DropForward
-from kubedrill.faults.node.nodes import KillNode
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate import cluster
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.network import DropForward
+from kubedrill.drill.faults.node.nodes import KillNode
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.system.terminal.console import Console
 
 lab = cluster.attach(cluster.local_platform(Console()).provider, sys.argv[1])
 notes = Journal.of(sys.argv[1])

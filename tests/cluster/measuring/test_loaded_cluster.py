@@ -12,10 +12,10 @@ import other_computer
 import pytest
 import saved_builds
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.config import versions
-from kubedrill.images import build
-from kubedrill.images.saved import loaded, loading, saved_build
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.saved import loaded, loading, saved_build
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import paths, shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]

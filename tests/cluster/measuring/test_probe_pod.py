@@ -10,8 +10,8 @@ import pytest
 from verdicts import demand
 
 from kubedrill.api import Cluster, Console, Drain, KillNode, Lab, workload
-from kubedrill.results.run import Run
-from kubedrill.scenario import Scenario, runner
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import Scenario, runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}

@@ -14,14 +14,14 @@ import used_cluster
 from drilling import DRILLS, drilled, function, passes
 from used_cluster import API, AUDITED, belongings
 
-from kubedrill.addons import manager
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.components import static_manifest
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.kube.components import static_manifest
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.learn.addons import manager
 from kubedrill.system import shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = used_cluster.SPEC

@@ -9,17 +9,17 @@ import pytest
 import yaml
 from workload import kubectl
 
-from kubedrill import inspect
 from kubedrill.cli.commands.inspect import components
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import logs
-from kubedrill.config import versions
-from kubedrill.errors import InvalidSpec, NotFound
-from kubedrill.inspect import Component, explain
-from kubedrill.kube import checks, client
-from kubedrill.kube.client import Kube
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.kube import checks, client
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import logs
+from kubedrill.learn import inspect
+from kubedrill.learn.inspect import Component, explain
+from kubedrill.system.errors import InvalidSpec, NotFound
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 # Both schedulers of the pivot listen on one port; without this flag the second backs off for

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from workload import kubectl
 
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.dashboard.feed import Feed
-from kubedrill.dashboard.hub import Hub
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.learn.dashboard.feed import Feed
+from kubedrill.learn.dashboard.hub import Hub
 from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]

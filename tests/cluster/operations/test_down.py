@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.clusters import down
-from kubedrill.clusters.cluster import Platform
-from kubedrill.kube.access import kubeconfig
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.operate import down
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import paths, shell
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 NAME = f"gone-{os.getpid()}"

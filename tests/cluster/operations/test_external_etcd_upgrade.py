@@ -9,14 +9,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from kubedrill.clusters import lifecycle
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.cluster import attach as found
-from kubedrill.clusters.health import status
-from kubedrill.clusters.upgrades import upgrade, upgrade_etcd
-from kubedrill.config import versions
-from kubedrill.kube.components import etcd
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.kube.components import etcd
+from kubedrill.cluster.operate import lifecycle
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.cluster import attach as found
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.upgrades import upgrade, upgrade_etcd
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1, "etcd": "external", "kubernetes": versions.PREVIOUS}

@@ -18,15 +18,15 @@ from seeds import seeds
 from workload import kubectl
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import checkpoints, cluster
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load, shared_images
-from kubedrill.config.node_paths import LOADED_IMAGES
-from kubedrill.images.nodes import store
-from kubedrill.providers.base import Node
+from kubedrill.cluster.config.node_paths import LOADED_IMAGES
+from kubedrill.cluster.images.nodes import store
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate import checkpoints, cluster
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load, shared_images
 from kubedrill.system import parallel
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 1, "workers": 1}

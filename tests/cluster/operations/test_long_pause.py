@@ -9,14 +9,14 @@ from collections.abc import Callable
 
 import pytest
 
-from kubedrill.clusters import lifecycle
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
-from kubedrill.kube import checks, client
-from kubedrill.kube.client import Kube
-from kubedrill.scenario import workload
+from kubedrill.cluster.kube import checks, client
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.operate import lifecycle
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.run import workload
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1}

@@ -8,16 +8,16 @@ import pytest
 from members import etcdctl, lose_and_replace
 from workload import kubectl
 
-from kubedrill.clusters import cluster
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.control_plane.etcd import LoseMember
-from kubedrill.faults.errors import FaultRefused
-from kubedrill.faults.injection import inject
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.drill.faults.control_plane.etcd import LoseMember
+from kubedrill.drill.faults.errors import FaultRefused
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

@@ -12,20 +12,20 @@ from threading import Thread
 import pytest
 from verdicts import demand
 
-from kubedrill.clusters import checkpoints, cluster, down, lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.data.node_data import DataInTheWay
-from kubedrill.clusters.health import status
-from kubedrill.errors import KubedrillError
-from kubedrill.kube import checks, client
-from kubedrill.kube.client import Kube
-from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, disk, network
-from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints
-from kubedrill.scenario import Scenario, discovery, runner, workload
-from kubedrill.scenario.pool import Pool
+from kubedrill.cluster.kube import checks, client
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.nodes.docker.labels import CLUSTER, HELPER_OF, disk, network
+from kubedrill.cluster.nodes.docker.storage.checkpoints import DockerCheckpoints
+from kubedrill.cluster.operate import checkpoints, cluster, down, lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.data.node_data import DataInTheWay
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.run import Scenario, discovery, runner, workload
+from kubedrill.drill.run.pool import Pool
 from kubedrill.system import paths
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}

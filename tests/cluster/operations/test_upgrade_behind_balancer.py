@@ -8,12 +8,12 @@ import pytest
 from drilling import DRILLS, function
 from verdicts import demand
 
-from kubedrill.clusters import checkpoints, cluster
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
-from kubedrill.config import versions
-from kubedrill.scenario import runner
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.operate import checkpoints, cluster
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.run import runner
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1, "kubernetes": versions.PREVIOUS}

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.host import kubectl
-from kubedrill.host.docker import docker_socket, relay
+from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.host.docker import docker_socket, relay
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 from drilling import passes
 
-from kubedrill.clusters import down, lifecycle, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load
-from kubedrill.images import build
-from kubedrill.images.compiled import components
-from kubedrill.images.nodes import pod_image
-from kubedrill.kube.client import Kube
-from kubedrill.loading import spec_loader
-from kubedrill.providers import way
-from kubedrill.providers.kubernetes import objects
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.images import build
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.nodes import pod_image
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes import way
+from kubedrill.cluster.nodes.kubernetes import objects
+from kubedrill.cluster.operate import down, lifecycle, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

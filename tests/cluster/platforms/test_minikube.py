@@ -17,16 +17,16 @@ import pytest
 from conda_programs import program
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.container_images import load
-from kubedrill.course import syllabus as course
-from kubedrill.host import facts
-from kubedrill.images.compiled import components
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes.store import FLANNEL
-from kubedrill.kube import network
-from kubedrill.providers.base import File
-from kubedrill.results import run_files
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes.store import FLANNEL
+from kubedrill.cluster.kube import network
+from kubedrill.cluster.nodes.base import File
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.container_images import load
+from kubedrill.drill.results import run_files
+from kubedrill.learn.course import syllabus as course
 from kubedrill.system import paths, shell
 
 # Slow: etcd is compiled, since minikube gives it flags that the nodes' own may be too old for.

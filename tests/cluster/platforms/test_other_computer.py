@@ -11,7 +11,7 @@ import other_computer
 import pytest
 from other_computer import OtherComputer
 
-from kubedrill.clusters.cluster import Platform
+from kubedrill.cluster.operate.cluster import Platform
 
 # Only root can make the network namespace of the other machine.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.root]

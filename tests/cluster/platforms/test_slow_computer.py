@@ -6,12 +6,12 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Platform
-from kubedrill.clusters.health import status
-from kubedrill.loading import spec_loader
-from kubedrill.providers import speed
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes import speed
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.cluster.operate.health import status
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 

@@ -8,16 +8,16 @@ import pytest
 from drilling import DRILLS, control, function
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
-from kubedrill.faults.injection import inject
-from kubedrill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.client import Kube
-from kubedrill.providers.base import Node
-from kubedrill.scenario import runner
+from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.run import runner
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"workers": 0, "provider": "vagrant"}

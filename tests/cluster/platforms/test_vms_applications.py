@@ -11,18 +11,18 @@ import pytest
 import requests
 from workload import kubectl
 
-from kubedrill.clusters import checkpoints, cluster, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.container_images import load
-from kubedrill.clusters.health import status
-from kubedrill.clusters.membership import scaling
-from kubedrill.clusters.upgrades import upgrade
-from kubedrill.config import versions
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.providers.docker.provider import STORES
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.nodes.docker.provider import STORES
+from kubedrill.cluster.operate import checkpoints, cluster, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.container_images import load
+from kubedrill.cluster.operate.health import status
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.cluster.operate.upgrades import upgrade
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [
     pytest.mark.vagrant,

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from verdicts import demand
 
-from kubedrill.providers.vagrant.provider import VagrantProvider
-from kubedrill.results.run_files import load
+from kubedrill.cluster.nodes.vagrant.provider import VagrantProvider
+from kubedrill.drill.results.run_files import load
 from kubedrill.system import shell
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.slow]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from drilling import DRILLS, passes
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [
     pytest.mark.vagrant,

@@ -14,13 +14,13 @@ from rehearsing import rehearse
 from verdicts import demand
 from workload import HELLO, kubectl
 
-from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
-from kubedrill.config import ipv6
-from kubedrill.firewall import blocked
-from kubedrill.firewall.rules import Purpose
-from kubedrill.kube.network import HOST_DNS_NAME
-from kubedrill.providers.base import File, Node
-from kubedrill.results.run import Run
+from kubedrill.cluster.config import ipv6
+from kubedrill.cluster.firewall import blocked
+from kubedrill.cluster.firewall.rules import Purpose
+from kubedrill.cluster.kube.network import HOST_DNS_NAME
+from kubedrill.cluster.nodes.base import File, Node
+from kubedrill.cluster.operate.cluster import Cluster, Platform, addresses, attach
+from kubedrill.drill.results.run import Run
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 

@@ -16,15 +16,15 @@ from rehearsing import EXAMPLES, SAMPLES, rehearse, row, with_etcd_of
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.rehearsal.install import site
-from kubedrill.rehearsal.plan import rehearsal_plan
-from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.report import again
-from kubedrill.results import run_files
-from kubedrill.scenario import runner
+from kubedrill.apps.rehearsal.install import site
+from kubedrill.apps.rehearsal.plan import rehearsal_plan
+from kubedrill.apps.rehearsal.plan.settings import Settings
+from kubedrill.apps.rehearsal.report import again
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.drill.results import run_files
+from kubedrill.drill.run import runner
 from kubedrill.system import shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

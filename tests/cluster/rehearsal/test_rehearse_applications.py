@@ -20,16 +20,16 @@ from scripted_cluster import webhook
 from verdicts import demand
 from workload import kubectl
 
+from kubedrill.apps.rehearsal.install.site import SHORT_TIMINGS
 from kubedrill.cli.commands import operations
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.host import cache
-from kubedrill.host.go import go_toolchain
-from kubedrill.images import digest
-from kubedrill.images.nodes import rootfs
-from kubedrill.rehearsal.install.site import SHORT_TIMINGS
-from kubedrill.scenario import runner
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run import runner
 from kubedrill.system import paths, shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": SHORT_TIMINGS}

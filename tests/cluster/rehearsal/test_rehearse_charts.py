@@ -10,9 +10,9 @@ from helms import CRD, KEPT, RANDOM, WEB, WEB_WITH_LOGIN, job, write_chart
 from rehearsing import list_traces, rehearse
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.judge.words import sentences
-from kubedrill.results.run import Run
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

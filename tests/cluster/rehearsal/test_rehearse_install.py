@@ -8,9 +8,9 @@ import pytest
 from rehearsing import SAMPLES, list_traces, rehearse, row, with_etcd_of
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal.report import again
-from kubedrill.scenario import runner
+from kubedrill.apps.rehearsal.report import again
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 3, "zones": 3}

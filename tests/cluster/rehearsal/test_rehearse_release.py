@@ -10,9 +10,9 @@ from rehearsing import EXAMPLES, SAMPLES, list_traces, rehearse, row
 from repositories import commit, write
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal.report import again
-from kubedrill.scenario import runner
+from kubedrill.apps.rehearsal.report import again
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

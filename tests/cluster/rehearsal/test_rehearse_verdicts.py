@@ -12,10 +12,10 @@ from rehearsing import SAMPLES, rehearse, row, with_etcd_of
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal.install.site import SHORT_TIMINGS
-from kubedrill.rehearsal.report import again
-from kubedrill.scenario import runner
+from kubedrill.apps.rehearsal.install.site import SHORT_TIMINGS
+from kubedrill.apps.rehearsal.report import again
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.run import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": SHORT_TIMINGS}

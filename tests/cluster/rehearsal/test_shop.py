@@ -20,12 +20,12 @@ from manual import commands, followed
 from workload import kubectl
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import down, up
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.errors import CommandFailed
-from kubedrill.loading import spec_loader
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.operate import down, up
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.system.errors import CommandFailed
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FIRST, KIND = "the first command", "a kind file"

@@ -11,8 +11,8 @@ from typing import Any
 
 import yaml
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.providers.base import Node
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import Cluster
 
 _KINDS = (
     "clusterroles,clusterrolebindings,roles,rolebindings,configmaps,priorityclasses,"

@@ -7,14 +7,14 @@ import re
 import sys
 from pathlib import Path
 
-from kubedrill.host import facts
-from kubedrill.images.prebuilt import conda_forge
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.images.prebuilt import conda_forge
 from kubedrill.system import shell
 
 
 def program(name: str, folder: Path) -> Path:
     """Fetch the newest version of a program into a folder, and return its path there."""
-    client = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client"]
+    client = [sys.executable, "-m", "kubedrill.cluster.images.prebuilt.conda_client"]
     channel = (
         conda_forge.CHANNEL,
         f"linux-{'64' if facts.architecture() == 'amd64' else 'aarch64'}",

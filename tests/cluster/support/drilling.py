@@ -9,15 +9,15 @@ from collections.abc import Callable
 
 from verdicts import demand
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.results.run import Run
-from kubedrill.scenario import Scenario, discovery, runner
-from kubedrill.scenario.lab import Lab
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import Scenario, discovery, runner
+from kubedrill.drill.run.lab import Lab
 from kubedrill.system import paths
+from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}
 # These renew certificates, and the kubeconfigs that hold some.

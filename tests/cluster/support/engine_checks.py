@@ -16,9 +16,9 @@ import second_engine
 from engines import TestedEngine
 from second_engine import SecondEngine
 
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import store
-from kubedrill.images.selection import sources
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import store
+from kubedrill.cluster.images.selection import sources
 
 NAME = "test-engine"
 NODE = f"{NAME}-control-plane-1"
@@ -98,7 +98,7 @@ def check_prune(engine: SecondEngine) -> None:
     assert _list_node_images(engine) == [node_image]
     assert _list_stores(engine) == [current_store]
     # Other users than root cannot measure a volume themselves.
-    measure = "import json; from kubedrill.providers.docker.docker_client import Docker; "
+    measure = "import json; from kubedrill.cluster.nodes.docker.docker_client import Docker; "
     measure += "print(json.dumps(Docker().volume_sizes()))"
     sizes = json.loads(engine.run(sys.executable, "-c", measure).stdout)
     assert sizes[current_store] > 100

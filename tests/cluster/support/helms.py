@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.images.prebuilt import conda_forge, pinned
+from kubedrill.cluster.images.prebuilt import conda_forge, pinned
 from kubedrill.system import shell
 
 VERSIONS = ("3.19.0", pinned.read_pins(conda_forge.CHANNEL)["helm"].version)

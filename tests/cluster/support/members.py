@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
-from kubedrill.faults.control_plane.etcd import LoseMember
-from kubedrill.faults.injection import inject
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.kube.components import etcd
-from kubedrill.kube.components.etcd import ETCDCTL
-from kubedrill.providers.base import Node
+from kubedrill.cluster.kube.components import etcd
+from kubedrill.cluster.kube.components.etcd import ETCDCTL
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.faults.control_plane.etcd import LoseMember
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.system.wait import until
 
 _KEY = "/kubedrill-test/before"

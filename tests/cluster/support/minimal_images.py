@@ -9,9 +9,9 @@ from pathlib import Path
 
 import host_packages
 
-from kubedrill.host import cache
-from kubedrill.images import digest
-from kubedrill.images.nodes import rootfs
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import rootfs
 from kubedrill.system import paths
 
 # What the official images have beyond a minimal system. The last three lines are Ubuntu's alone.

@@ -9,10 +9,10 @@ from typing import Any
 import minimal_images
 import shop
 
-from kubedrill.host import cache
-from kubedrill.images import digest
-from kubedrill.images.nodes import rootfs
-from kubedrill.kube.access import rbac
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import rootfs
+from kubedrill.cluster.kube.access import rbac
 from kubedrill.system import paths
 
 DIRECTORY = paths.repository() / "tests" / "data" / "operators" / "shapes"

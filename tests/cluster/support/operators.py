@@ -9,10 +9,10 @@ from pathlib import Path
 import minimal_images
 import shop
 
-from kubedrill.host import cache
-from kubedrill.host.go import go_toolchain
-from kubedrill.images import digest
-from kubedrill.images.nodes import rootfs
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import rootfs
 from kubedrill.system import paths, shell
 
 FOLDER = paths.repository() / "tests" / "data" / "operators"

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from kubedrill.images.formats import oci
+from kubedrill.cluster.images.formats import oci
 
 _LAYER = bytes(1024)  # an empty tar archive
 _CONFIG = json.dumps(

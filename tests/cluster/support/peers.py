@@ -7,7 +7,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Sequence
 
-from kubedrill.providers.base import Node
+from kubedrill.cluster.nodes.base import Node
 from kubedrill.system.wait import until
 
 SILENCE, REFUSAL, CLOSED, RESPONSE = "silence", "a refusal", "closed", "a response"

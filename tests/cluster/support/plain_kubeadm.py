@@ -6,9 +6,9 @@ from typing import Any
 
 import yaml
 
-from kubedrill.bootstrap import bare_nodes
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.providers.base import File, Node
+from kubedrill.cluster.kubeadm import bare_nodes
+from kubedrill.cluster.nodes.base import File, Node
+from kubedrill.cluster.operate.cluster import Cluster
 
 _CONFIG = "/root/plain.yaml"
 # With these drop-ins, bare nodes give any kubelet the settings of `up`.

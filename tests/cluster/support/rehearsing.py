@@ -8,12 +8,12 @@ from pathlib import Path
 
 from workload import kubectl
 
-from kubedrill.clusters.add_ons import applications, deferred_manifests
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.providers.metadata import has_file
-from kubedrill.results import run_files
-from kubedrill.results.outcomes import EXIT_STATUS
-from kubedrill.results.run import Cell, Run
+from kubedrill.cluster.nodes.metadata import has_file
+from kubedrill.cluster.operate.add_ons import applications, deferred_manifests
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.outcomes import EXIT_STATUS
+from kubedrill.drill.results.run import Cell, Run
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 

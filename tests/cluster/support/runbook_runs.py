@@ -8,8 +8,8 @@ import re
 import sys
 from pathlib import Path
 
-from kubedrill.results.run import Run
-from kubedrill.results.run_files import load
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.results.run_files import load
 from kubedrill.system import paths, shell
 
 EXAMPLES = paths.repository() / "examples" / "runbook"

@@ -13,9 +13,9 @@ from pathlib import Path
 import minimal_images
 from conda_programs import program
 
-from kubedrill.host import cache
-from kubedrill.images import digest
-from kubedrill.images.nodes import rootfs
+from kubedrill.cluster.host import cache
+from kubedrill.cluster.images import digest
+from kubedrill.cluster.images.nodes import rootfs
 from kubedrill.system import paths, shell
 
 FOLDER = paths.repository() / "tests" / "data" / "shop"

@@ -7,12 +7,12 @@ import tarfile
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.host.go import go_toolchain
-from kubedrill.images.compiled import components
-from kubedrill.images.compiled.components import GoComponent
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.host.go import go_toolchain
+from kubedrill.cluster.images.compiled import components
+from kubedrill.cluster.images.compiled.components import GoComponent
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import shell
 
 _MODULE = "github.com/flannel-io/flannel"

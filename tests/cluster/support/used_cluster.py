@@ -8,13 +8,13 @@ import re
 
 import yaml
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.health import status
-from kubedrill.faults import perform
-from kubedrill.faults.control_plane import config
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.components.etcd import END_API_SERVER
-from kubedrill.providers.base import File, Node
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.components.etcd import END_API_SERVER
+from kubedrill.cluster.nodes.base import File, Node
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.drill.faults import perform
+from kubedrill.drill.faults.control_plane import config
 from kubedrill.system.wait import until
 
 # kubeadm writes the prefix in quotes, since it ends with a colon. The issuer is the node itself.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import annotations
 import pytest
 
-from kubedrill.results.run import Run, Verdict
+from kubedrill.drill.results.run import Run, Verdict
 
 
 def demand(run: Run, verdict: Verdict) -> None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube import checks, client
-from kubedrill.kube.client import Kube, PodSnapshot
-from kubedrill.kube.network import to_yaml
-from kubedrill.providers.docker.provider import STORES
+from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube import checks, client
+from kubedrill.cluster.kube.client import Kube, PodSnapshot
+from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.cluster.nodes.docker.provider import STORES
+from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 

@@ -13,10 +13,10 @@ from fake_kubernetes import ADMIN
 
 from kubedrill.bench import application
 from kubedrill.bench.figures import CpuLoad, Reading
-from kubedrill.errors import TimedOut
-from kubedrill.kube.access import kubeconfig
-from kubedrill.probes.http import HttpResponse, SocketAddress, Unanswered
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.drill.probes.http import HttpResponse, SocketAddress, Unanswered
 from kubedrill.system import shell
+from kubedrill.system.errors import TimedOut
 from kubedrill.system.shell import Result
 
 

@@ -17,11 +17,11 @@ import tasks
 from kubedrill.bench import idle_drill, measure, user_commands
 from kubedrill.bench.figures import Figure
 from kubedrill.cli import main
-from kubedrill.config.versions import DEFAULT
-from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError
-from kubedrill.scenario import Scenario
+from kubedrill.cluster.config.versions import DEFAULT
+from kubedrill.drill.run import Scenario
+from kubedrill.system.errors import CommandFailed, InvalidSpec, KubedrillError
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 place = bench_world.place  # a fixture
 # What a process takes to start.

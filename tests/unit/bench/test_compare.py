@@ -16,9 +16,9 @@ from kubedrill.bench import compare
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import CpuLoad, Figure
 from kubedrill.cli.commands import bench as command
-from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.system.errors import InvalidSpec, KubedrillError
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 place = bench_world.place  # a fixture

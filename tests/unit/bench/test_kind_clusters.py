@@ -14,10 +14,10 @@ from kind_world import IMAGE, MISSING, FakeEngine, FakeKube
 
 from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import clusters, config
-from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, TimedOut
 from kubedrill.system import shell
+from kubedrill.system.errors import CommandFailed, KubedrillError, MissingPrerequisite, TimedOut
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 
 class TestClusters:

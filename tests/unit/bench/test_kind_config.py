@@ -10,9 +10,9 @@ import yaml
 from kind_world import IMAGE, MISSING
 
 from kubedrill.bench.kind import config
-from kubedrill.config import spec
-from kubedrill.loading import spec_loader
-from kubedrill.providers.docker import isolation
+from kubedrill.cluster.config import spec
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.nodes.docker import isolation
 from kubedrill.system import paths, shell
 
 

@@ -15,8 +15,8 @@ import pytest
 from kind_world import GO
 
 from kubedrill.bench.kind import config, image, storage
-from kubedrill.images.formats import oci
-from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.cluster.images.formats import oci
+from kubedrill.cluster.images.nodes.bundle import Bundle
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 

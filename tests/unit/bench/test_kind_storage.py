@@ -8,7 +8,7 @@ import pytest
 from kind_world import GO
 
 from kubedrill.bench.kind import storage
-from kubedrill.errors import BuildFailed
+from kubedrill.system.errors import BuildFailed
 
 
 def test_the_manifest_names_the_images() -> None:

@@ -15,9 +15,9 @@ from bench_world import Place
 from kubedrill.bench import application, compare, peer
 from kubedrill.bench.figures import CpuLoad, Figure, ResourceUsage
 from kubedrill.cli.commands import bench
-from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.system.errors import InvalidSpec, KubedrillError
 from kubedrill.system.shell import Result
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 place = bench_world.place  # a fixture

@@ -14,12 +14,12 @@ import host_packages
 import pytest
 from command_lines import COMMANDS
 
+from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.cli import default_cluster
 from kubedrill.cli.completion import candidates, values
-from kubedrill.clusters import cluster
-from kubedrill.course import catalogue
-from kubedrill.providers import base
-from kubedrill.rehearsal.play.events import EVENTS
+from kubedrill.cluster.nodes import base
+from kubedrill.cluster.operate import cluster
+from kubedrill.learn.course import catalogue
 from kubedrill.system import paths, shell
 
 USERS_DRILL = """

@@ -19,8 +19,8 @@ DRILL = """
 import time
 from pathlib import Path
 
-from kubedrill.terminal.console import Console
-from kubedrill.scenario import pool, runner, scenario
+from kubedrill.system.terminal.console import Console
+from kubedrill.drill.run import pool, runner, scenario
 
 class Pool:
     def __init__(self, **_):

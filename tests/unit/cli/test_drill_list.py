@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cli.commands import drill_list
-from kubedrill.scenario import discovery
-from kubedrill.terminal.console import Console
+from kubedrill.drill.run import discovery
+from kubedrill.system.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 FIRST = ["drain", "node-failure", "ha-failover", "selfhosting"]

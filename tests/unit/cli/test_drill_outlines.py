@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.bootstrap.slow_nodes import NODE_GRACE
+from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.cli import drill_outlines, drill_themes
-from kubedrill.config import versions
-from kubedrill.images.formats import push
-from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.scenario import Scenario, discovery
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.images.formats import push
+from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
+from kubedrill.drill.run import Scenario, discovery
 from kubedrill.system import shell
 
-IMPORT = "from kubedrill.scenario import scenario\n"
+IMPORT = "from kubedrill.drill.run import scenario\n"
 DRILL = "def mine(lab):\n    'Break mine.'\n"
 LITERAL = "@scenario()\ndef plain(lab):\n    'Break it.'\n"
 

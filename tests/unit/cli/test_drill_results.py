@@ -15,8 +15,8 @@ from xml.etree import ElementTree
 import pytest
 
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.results import outcomes
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.drill.results import outcomes
+from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import locks
 from kubedrill.system.wait import until
 
@@ -26,11 +26,11 @@ import os
 import time
 from pathlib import Path
 
-from kubedrill.errors import MissingPrerequisite
-from kubedrill.results import run as runs
-from kubedrill.results import run_files
-from kubedrill.scenario import pool, runner
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import MissingPrerequisite
+from kubedrill.drill.results import run as runs
+from kubedrill.drill.results import run_files
+from kubedrill.drill.run import pool, runner
+from kubedrill.system.terminal.console import Console
 
 class Pool:
     def __init__(self, **_):

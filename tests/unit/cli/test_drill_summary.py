@@ -17,8 +17,8 @@ from drill_child import run_drills
 from kubedrill.cli import drill_summary
 from kubedrill.cli import invoke as tasking
 from kubedrill.cli.drill_runs import child
-from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario import pool, runner
+from kubedrill.drill.results.outcomes import DrillOutcome
+from kubedrill.drill.run import pool, runner
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result, TerminalExit
 
@@ -33,10 +33,10 @@ from pathlib import Path
 
 from types import SimpleNamespace
 
-from kubedrill.terminal.console import Console
-from kubedrill.errors import MissingPrerequisite
-from kubedrill.results.run import Run
-from kubedrill.scenario import pool, runner
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.errors import MissingPrerequisite
+from kubedrill.drill.results.run import Run
+from kubedrill.drill.run import pool, runner
 
 
 class Pool:
@@ -81,7 +81,7 @@ def write(folder: Path, more: str, titles: dict[str, str]) -> None:
     (folder / "conftest.py").write_text(STAND_INS)
     drills = "".join(DRILL.format(name, title) for name, title in titles.items())
     (folder / "scenarios" / "mine.py").write_text(
-        f"from kubedrill.scenario import scenario\n{more}\n{drills}"
+        f"from kubedrill.drill.run import scenario\n{more}\n{drills}"
     )
 
 

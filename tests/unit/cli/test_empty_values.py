@@ -11,14 +11,14 @@ import pytest
 from invoke.collection import Collection
 from invoke.parser.context import to_flag
 
+from kubedrill.apps.rehearsal.plan import settings
 from kubedrill.cli import main, tasks
 from kubedrill.cli.own_night import flags as night_flags
 from kubedrill.cli.own_night import jobs
 from kubedrill.cli.task import CommandTask
-from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal.plan import settings
 from kubedrill.system import paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 COMMANDS = Collection.from_module(tasks).tasks

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.commands import clusters
-from kubedrill.clusters import cluster, lifecycle
+from kubedrill.cluster.operate import cluster, lifecycle
 from kubedrill.system import shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 
 class Screen:

@@ -13,8 +13,8 @@ import pytest
 
 from kubedrill.cli import main
 from kubedrill.cli.exit_status import handle_errors
-from kubedrill.errors import KubedrillError
 from kubedrill.system import endings
+from kubedrill.system.errors import KubedrillError
 
 gating = functools.partial(handle_errors, gives_verdict=True)
 EXPLAINED = [

@@ -15,10 +15,10 @@ from drill_child import FakeChild
 from drill_session import drills, write
 
 from kubedrill.cli.commands import first_tests, host, testing
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import live_line, shell
 from kubedrill.system.shell import TerminalExit
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 pytest_plugins = ["pytester"]
 fakes = drill_session.fakes  # a fixture

@@ -17,7 +17,7 @@ from invoke.tasks import Task
 
 from kubedrill.cli import default_cluster, main, tasks
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 Golden = Callable[[str, str], None]

@@ -14,7 +14,7 @@ from invoke.collection import Collection
 from kubedrill.cli import default_cluster, main, tasks
 from kubedrill.cli.commands import clusters
 from kubedrill.system import paths, shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 Ran = list[tuple[str, dict[str, Any]]]

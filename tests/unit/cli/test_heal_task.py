@@ -12,14 +12,14 @@ from cluster_world import World
 from faulty_world import BOTH, DEAD
 
 from kubedrill.cli.commands import heal as heal_command
-from kubedrill.clusters import cluster
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.model import Fault
-from kubedrill.faults.node.scheduling import Cordon
-from kubedrill.faults.undo.journal import Journal
-from kubedrill.probes import manifest
-from kubedrill.scenario.sampling import service_probes
-from kubedrill.terminal.console import Console
+from kubedrill.cluster.operate import cluster
+from kubedrill.drill.faults.model import Fault
+from kubedrill.drill.faults.node.scheduling import Cordon
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.probes import manifest
+from kubedrill.drill.run.sampling import service_probes
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 world = cluster_world.world  # a fixture
 

@@ -14,15 +14,15 @@ from faulty_world import DEAD
 from kubedrill.cli.commands import dropping, operations
 from kubedrill.cli.commands import heal as heal_command
 from kubedrill.cli.commands import status as status_command
-from kubedrill.clusters import cluster, fault_journals, lifecycle
-from kubedrill.clusters.health import outage
-from kubedrill.errors import Busy, Hopeless, NotFound, TimedOut
-from kubedrill.faults import perform
-from kubedrill.faults.errors import BrokenJournal, HealFailed
-from kubedrill.faults.model import Command
-from kubedrill.faults.undo.journal import Journal
+from kubedrill.cluster.operate import cluster, fault_journals, lifecycle
+from kubedrill.cluster.operate.health import outage
+from kubedrill.drill.faults import perform
+from kubedrill.drill.faults.errors import BrokenJournal, HealFailed
+from kubedrill.drill.faults.model import Command
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.system.errors import Busy, Hopeless, NotFound, TimedOut
 from kubedrill.system.locks import Owner
-from kubedrill.terminal.console import Console
+from kubedrill.system.terminal.console import Console
 
 world = cluster_world.world  # a fixture
 Capture = pytest.CaptureFixture[str]

@@ -10,9 +10,9 @@ import pytest
 from command_lines import COMMANDS
 
 from kubedrill.cli import main
-from kubedrill.errors import KubedrillError
 from kubedrill.system import paths, shell, version
-from kubedrill.terminal.console import Console, fail
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console, fail
 
 Capture = pytest.CaptureFixture[str]
 

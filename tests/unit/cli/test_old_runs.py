@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import report
 from kubedrill.cli.commands import old_runs
-from kubedrill.errors import InvalidSpec
-from kubedrill.results import run_directories, run_files
+from kubedrill.drill import report
+from kubedrill.drill.results import run_directories, run_files
 from kubedrill.system import paths
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
 
 OLD = "20200101-120000-drain"
 OTHERS = {"29990101-120000-drain", "my-own-run"}

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.commands import remote
-from kubedrill.errors import InvalidSpec
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.terminal.console import Console
 
 FLAGS = {
     "name": "",

@@ -20,9 +20,9 @@ from invoke.program import Program
 
 from kubedrill.cli import invoke, main
 from kubedrill.cli.commands import scenario
-from kubedrill.errors import InvalidSpec
-from kubedrill.scenario.request import DrillRequest
+from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import paths
+from kubedrill.system.errors import InvalidSpec
 
 
 @pytest.fixture(scope="module")

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.commands import host, testing
-from kubedrill.errors import InvalidSpec, MissingPrerequisite
 from kubedrill.system import paths, shell
-from kubedrill.terminal.console import Console
+from kubedrill.system.errors import InvalidSpec, MissingPrerequisite
+from kubedrill.system.terminal.console import Console
 
 FLAGS: dict[str, Any] = {"unit": False, "everything": False, "vagrant": False, "keyword": ""}
 UNIT, OTHERS = "unit", "others"

@@ -13,9 +13,9 @@ from invoke.context import Context
 
 from kubedrill.cli import tasks
 from kubedrill.cli.commands import clusters
-from kubedrill.clusters import cluster
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import InvalidSpec
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.operate import cluster
+from kubedrill.system.errors import InvalidSpec
 
 Request = Callable[..., dict[str, Any]]
 

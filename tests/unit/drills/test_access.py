@@ -12,8 +12,8 @@ import pytest
 import yaml
 from fake_provider import FakeProvider
 
-from kubedrill.faults.model import Command
-from kubedrill.faults.temporary import PutFolder
+from kubedrill.drill.faults.model import Command
+from kubedrill.drill.faults.temporary import PutFolder
 from kubedrill.system.shell import Result
 
 REFUSED = {

@@ -15,14 +15,14 @@ import yaml
 from fake_provider import FakeProvider
 from faulty_world import read_back
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.control_plane.certificates import (
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.control_plane.certificates import (
     CURRENT,
     JoinToken,
     RenewCertificates,
     ShortKubeletCertificate,
 )
-from kubedrill.faults.model import Command, Fault, Plan
+from kubedrill.drill.faults.model import Command, Fault, Plan
 from kubedrill.system import shell
 
 MARK = "0badcafe"

@@ -16,14 +16,14 @@ from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.errors import MissingPrerequisite
-from kubedrill.faults.model import Fault
-from kubedrill.faults.node.nodes import StopDocker
-from kubedrill.host.docker import dockerd
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube.client import NodeSnapshot
-from kubedrill.providers.base import Node
+from kubedrill.cluster.host.docker import dockerd
+from kubedrill.cluster.kube.client import NodeSnapshot
+from kubedrill.cluster.nodes.base import Node
+from kubedrill.drill.faults.model import Fault
+from kubedrill.drill.faults.node.nodes import StopDocker
+from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.system import shell
+from kubedrill.system.errors import MissingPrerequisite
 from kubedrill.system.shell import Result
 
 NODES = [

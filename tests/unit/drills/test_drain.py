@@ -18,11 +18,11 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from lab_world import snapshot_nodes
 
-from kubedrill.clusters.data import node_files
-from kubedrill.faults import user_data
-from kubedrill.faults.model import Target
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube.client import PodSnapshot
+from kubedrill.cluster.kube.client import PodSnapshot
+from kubedrill.cluster.operate.data import node_files
+from kubedrill.drill.faults import user_data
+from kubedrill.drill.faults.model import Target
+from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.system.shell import Result
 
 ONE, TWO = "lab-worker-1", "lab-worker-2"

@@ -10,8 +10,8 @@ from etcd_node import ALONE, JOINS, ONE, THREE, TWO, Node, listed, peers
 from fake_provider import FakeProvider
 from faulty_world import read_back
 
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.control_plane.etcd import (
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.control_plane.etcd import (
     EtcdSnapshot,
     LoseMember,
     LoseQuorum,
@@ -19,7 +19,7 @@ from kubedrill.faults.control_plane.etcd import (
     renewed,
     restore,
 )
-from kubedrill.faults.model import ANY_MEMBER, Fault, Plan, parse_actions
+from kubedrill.drill.faults.model import ANY_MEMBER, Fault, Plan, parse_actions
 from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"

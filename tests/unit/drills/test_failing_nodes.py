@@ -11,8 +11,8 @@ import pytest
 from fake_provider import FakeProvider
 
 from kubedrill.api import FreezeProcess
-from kubedrill.results.run import Sample
-from kubedrill.scenario.sampling import fault_effects
+from kubedrill.drill.results.run import Sample
+from kubedrill.drill.run.sampling import fault_effects
 
 
 def lab_with(outcomes: str = "", outages: tuple[tuple[float, float], ...] = ()) -> SimpleNamespace:

@@ -11,7 +11,7 @@ import loading
 import pytest
 
 from kubedrill.api import Target, Timers
-from kubedrill.errors import CommandFailed
+from kubedrill.system.errors import CommandFailed
 from kubedrill.system.wait import until
 
 MEMBERS = [

@@ -16,8 +16,8 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from faulty_world import read_back
 
-from kubedrill.faults.model import Command, Plan
-from kubedrill.faults.temporary import VisitingImage
+from kubedrill.drill.faults.model import Command, Plan
+from kubedrill.drill.faults.temporary import VisitingImage
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

@@ -12,14 +12,14 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
-from kubedrill.faults.model import Target
-from kubedrill.faults.node.nodes import KillNode
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.loading.spec_loader import load
-from kubedrill.scenario.checks import recovery
-from kubedrill.scenario.fitting.pod_nodes import predict_nodes
-from kubedrill.scenario.recording.periods import FaultPeriod
+from kubedrill.cluster.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.cluster.loading.spec_loader import load
+from kubedrill.drill.faults.model import Target
+from kubedrill.drill.faults.node.nodes import KillNode
+from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.run.checks import recovery
+from kubedrill.drill.run.fitting.pod_nodes import predict_nodes
+from kubedrill.drill.run.recording.periods import FaultPeriod
 
 ADDRESS = "172.28.0.200"
 

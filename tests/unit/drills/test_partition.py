@@ -19,9 +19,9 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.api import ControllerProbes
-from kubedrill.faults.model import Fault, NotUndone, Target
-from kubedrill.faults.network import Partition
-from kubedrill.kube.components import etcd
+from kubedrill.cluster.kube.components import etcd
+from kubedrill.drill.faults.model import Fault, NotUndone, Target
+from kubedrill.drill.faults.network import Partition
 from kubedrill.system.shell import Result
 
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]

@@ -14,16 +14,16 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.membership import scaling
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import KubedrillError
-from kubedrill.faults.model import ClusterUndo, ShrinkBack
-from kubedrill.faults.network import Partition
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.kube.components import etcd
-from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.cluster.kube.components import etcd
+from kubedrill.cluster.nodes.base import NetworkSpec, NodeSpec, Role
+from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.membership import scaling
+from kubedrill.drill.faults.model import ClusterUndo, ShrinkBack
+from kubedrill.drill.faults.network import Partition
+from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
 
 
@@ -173,10 +173,10 @@ def make(monkeypatch: pytest.MonkeyPatch) -> Make:
         monkeypatch.setattr(scaling, "add", made.add)
         monkeypatch.setattr(scaling, "remove", made.remove)
         monkeypatch.setattr(
-            "kubedrill.clusters.cluster.local_platform",
+            "kubedrill.cluster.operate.cluster.local_platform",
             lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
         )
-        monkeypatch.setattr("kubedrill.clusters.cluster.attach", made.there)
+        monkeypatch.setattr("kubedrill.cluster.operate.cluster.attach", made.there)
         monkeypatch.setattr(
             etcd,
             "healthy",

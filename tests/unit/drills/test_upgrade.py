@@ -12,14 +12,14 @@ import loading
 import pytest
 from lab_world import World
 
-from kubedrill.clusters import checkpoints
-from kubedrill.errors import KubedrillError
-from kubedrill.faults import user_data
-from kubedrill.faults.errors import HealFailed
-from kubedrill.faults.model import PutBack
-from kubedrill.faults.undo import whole_cluster
-from kubedrill.judge.verdict import Inconclusive
-from kubedrill.providers.base import Checkpoint
+from kubedrill.cluster.nodes.base import Checkpoint
+from kubedrill.cluster.operate import checkpoints
+from kubedrill.drill.faults import user_data
+from kubedrill.drill.faults.errors import HealFailed
+from kubedrill.drill.faults.model import PutBack
+from kubedrill.drill.faults.undo import whole_cluster
+from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.system.errors import KubedrillError
 
 make, world = lab_world.make, lab_world.world  # fixtures
 
@@ -52,7 +52,7 @@ def drill() -> ModuleType:
 def told(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> Told:
     made = Told(world)
     place = SimpleNamespace(provider=world.provider, docker=None, missing=())
-    monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: place)
+    monkeypatch.setattr("kubedrill.cluster.operate.cluster.local_platform", lambda _: place)
     monkeypatch.setattr(checkpoints, "create", lambda *_, **__: made.do("checkpoint"))
     monkeypatch.setattr(whole_cluster, "put_back", lambda *_: made.do("put back"))
     monkeypatch.setattr(drill.build, "ensure", made.upgrade)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import calm_host
 from calm_host import CalmHost
 
-from kubedrill.host.cpu import CpuTime
+from kubedrill.cluster.host.cpu import CpuTime
 
 
 class SharedMachine:

@@ -9,7 +9,7 @@ import tomllib
 
 import pytest
 
-from kubedrill.config import versions
+from kubedrill.cluster.config import versions
 
 KUBERNETES = f"kubernetes-{versions.newest_minor()}"
 
@@ -44,7 +44,7 @@ def test_shared_libraries_have_one_version(component: str) -> None:
         for path, version in required(component).items()
         if path in theirs and version != theirs[path] and not path.startswith(own)
     }
-    assert differ == {}, f"run: python -m kubedrill.images.compiled.align {component}"
+    assert differ == {}, f"run: python -m kubedrill.cluster.images.compiled.align {component}"
 
 
 def test_there_is_something_to_share() -> None:

@@ -14,11 +14,11 @@ from command_lines import COMMANDS
 from documented import DOCS
 
 from kubedrill import api
-from kubedrill.bootstrap.bringup import BringUp
-from kubedrill.checkup.rules import RULES
+from kubedrill.apps.checkup.rules import RULES
+from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.cli import drill_themes
-from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.scenario import discovery
+from kubedrill.cluster.kubeadm.bringup import BringUp
+from kubedrill.drill.run import discovery
 from kubedrill.system import paths
 
 ROOT = paths.repository()

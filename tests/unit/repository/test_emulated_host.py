@@ -27,10 +27,10 @@ from host import (
 )
 from host.processors import AMD64
 
-from kubedrill.errors import InvalidSpec, MissingPrerequisite
-from kubedrill.host.docker import base_images
-from kubedrill.host.prerequisites import Prerequisite
+from kubedrill.cluster.host.docker import base_images
+from kubedrill.cluster.host.prerequisites import Prerequisite
 from kubedrill.system import paths, shell
+from kubedrill.system.errors import InvalidSpec, MissingPrerequisite
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
@@ -178,7 +178,7 @@ def test_drills_find_their_plugin_in_the_host(tmp_path: Path) -> None:
     shell.run(["tar", "-xf", "packed.tar"], cwd=tmp_path)
     (found,) = importlib.metadata.distributions(name="kubedrill", path=[str(tmp_path)])
     assert [one.value for one in found.entry_points.select(group="pytest11")] == [
-        "kubedrill.scenario.pytest_plugin"
+        "kubedrill.cli.drill_runs.pytest_plugin"
     ]
 
 

@@ -1,4 +1,4 @@
-"""A message that a user of Podman can meet takes the engine's name from host/docker/engine.py."""
+"""A message that a user of Podman can meet takes the engine's name from `docker/engine.py`."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ NAMES_DOCKER = re.compile(r"\bDocker\b(?! Desktop| or Podman)|\bdocker [a-z]+ ")
 ABOUT_DOCKER = {
     "bench/kind/config.py",
     "cli/tasks/host.py",
-    "clusters/container_images/shared_images.py",
-    "config/foreign/k3d.py",
-    "faults/node/nodes.py",
-    "host/docker/docker_check.py",
-    "host/docker/dockerd.py",
-    "host/docker/relay.py",
-    "host/prerequisites.py",
-    "host/setup.py",
-    "images/formats/archives.py",
-    "kube/subnets.py",
-    "providers/docker/sdk/logins.py",
-    "scenario/support.py",
+    "cluster/operate/container_images/shared_images.py",
+    "cluster/config/foreign/k3d.py",
+    "drill/faults/node/nodes.py",
+    "cluster/host/docker/docker_check.py",
+    "cluster/host/docker/dockerd.py",
+    "cluster/host/docker/relay.py",
+    "cluster/host/prerequisites.py",
+    "cluster/host/setup.py",
+    "cluster/images/formats/archives.py",
+    "cluster/kube/subnets.py",
+    "cluster/nodes/docker/sdk/logins.py",
+    "drill/run/support.py",
 }
 
 

@@ -15,7 +15,7 @@ from invoke.parser.context import to_flag
 
 from kubedrill.cli import tasks
 from kubedrill.cli.declaration import DefaultCluster
-from kubedrill.course import syllabus
+from kubedrill.learn.course import syllabus
 from kubedrill.system import paths
 
 ROOT = paths.repository()

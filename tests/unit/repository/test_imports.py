@@ -11,14 +11,14 @@ from kubedrill.system import paths, shell
 
 LATE = {
     "kubedrill.cli.commands.drills",
-    "kubedrill.results.run",
-    "kubedrill.clusters.add_ons.hollow_nodes",
-    "kubedrill.host.setup",
-    "kubedrill.images.nodes.vagrant_box",
-    "kubedrill.clusters.lifecycle",
-    "kubedrill.clusters.container_images.registry",
-    "kubedrill.clusters.health.status",
-    "kubedrill.results.history",
+    "kubedrill.drill.results.run",
+    "kubedrill.cluster.operate.add_ons.hollow_nodes",
+    "kubedrill.cluster.host.setup",
+    "kubedrill.cluster.images.nodes.vagrant_box",
+    "kubedrill.cluster.operate.lifecycle",
+    "kubedrill.cluster.operate.container_images.registry",
+    "kubedrill.cluster.operate.health.status",
+    "kubedrill.drill.results.history",
     "kubernetes",
 }
 
@@ -33,12 +33,13 @@ def imported(module: str) -> set[str]:
 
 def test_up_begins_without_what_it_needs_late_or_never() -> None:
     there = imported("kubedrill.cli.commands.clusters")
-    assert "kubedrill.bootstrap.bringup" in there
+    assert "kubedrill.cluster.kubeadm.bringup" in there
     assert not there & LATE
 
 
 @pytest.mark.parametrize(
-    "heavy", ["docker", "pydantic", "rich", "kubedrill.clusters.up", "kubedrill.rehearsal"]
+    "heavy",
+    ["docker", "pydantic", "rich", "kubedrill.cluster.operate.up", "kubedrill.apps.rehearsal"],
 )
 def test_a_list_of_tasks_needs_nothing_of_what_they_do(heavy: str) -> None:
     assert heavy not in imported("tasks")
@@ -57,6 +58,6 @@ def test_a_quick_command_imports_only_what_it_needs(command: str) -> None:
         "kubernetes",
         "rich",
         "filelock",
-        "kubedrill.clusters.up",
-        "kubedrill.images.build",
+        "kubedrill.cluster.operate.up",
+        "kubedrill.cluster.images.build",
     }

@@ -14,8 +14,8 @@ import host_packages
 import pytest
 import yaml
 
-from kubedrill.host import facts
-from kubedrill.host.prerequisites import Prerequisite
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.host.prerequisites import Prerequisite
 from kubedrill.system import paths
 
 pytest_plugins = ["pytester"]

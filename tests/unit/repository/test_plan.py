@@ -10,8 +10,8 @@ from planning import estimates, plan, plugin, tables
 from planning.names import matches, shorten
 from planning.plan import Turn
 
-from kubedrill.matrix import config
-from kubedrill.scenario import discovery
+from kubedrill.drill.nightly import config
+from kubedrill.drill.run import discovery
 from kubedrill.system import paths
 
 pytest_plugins = ["pytester"]
@@ -118,9 +118,13 @@ def test_the_paths_in_the_tables_exist() -> None:
 
 
 def test_each_package_asks_for_tests() -> None:
-    for module in (ROOT / "kubedrill").glob("*/__init__.py"):
-        package = f"kubedrill/{module.parent.name}/"
-        assert any(start.startswith(package) for start in tables.CHANGES), package
+    wings = (ROOT / "kubedrill").glob("*/__init__.py")
+    rooms = (ROOT / "kubedrill").glob("*/*/__init__.py")
+    for module in (*wings, *rooms):
+        package = f"{module.parent.relative_to(ROOT)}/"
+        assert any(
+            start.startswith(package) or package.startswith(start) for start in tables.CHANGES
+        ), package
 
 
 ALWAYS = {
@@ -157,8 +161,8 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
 @pytest.mark.parametrize(
     ("path", "changed"),
     [
-        ("kubedrill/addons/manager.py", ["addon_drill"]),
-        ("kubedrill/rehearsal/play/events.py", ["rehearse"]),
+        ("kubedrill/learn/addons/manager.py", ["addon_drill"]),
+        ("kubedrill/apps/rehearsal/play/events.py", ["rehearse"]),
         ("tests/cluster/operations/test_long_pause.py", ["long_pause"]),
         ("tests/cluster/rehearsal/test_rehearse.py", ["rehearse"]),
         ("scenarios/long_pause.py", ["long_pause"]),
@@ -182,7 +186,9 @@ def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> No
 def test_no_turn_is_planned_twice() -> None:
     turns = make_turns(stock_kernel=3, containerd_store=2, faults_on_nodes=1)
     for number in range(3):
-        run = plan.make_plan(turns, number, ["images/base.sh", "kubedrill/faults/node/nodes.py"])
+        run = plan.make_plan(
+            turns, number, ["images/base.sh", "kubedrill/drill/faults/node/nodes.py"]
+        )
         assert names(run.turns[3:]) == ["stock_kernel", "containerd_store", "faults_on_nodes"]
 
 

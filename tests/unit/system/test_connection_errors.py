@@ -8,7 +8,7 @@ import threading
 import pytest
 import urllib3
 
-from kubedrill.kube import client
+from kubedrill.cluster.kube import client
 from kubedrill.system import connection_errors
 
 

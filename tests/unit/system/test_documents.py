@@ -14,20 +14,20 @@ import pytest
 from kubeconfigs import ADMIN, FOREIGN, SERVER
 from seeds import seeds
 
-from kubedrill.application import objects
-from kubedrill.application.releases import subcharts
-from kubedrill.clusters.network_plugin import sources
-from kubedrill.endpoints import directory
-from kubedrill.errors import KubedrillError
-from kubedrill.kube.access import kubeconfig
-from kubedrill.loading import spec_loader
-from kubedrill.matrix import drill_file
-from kubedrill.rehearsal.plan import settings
-from kubedrill.remote.login import Login
-from kubedrill.runbooks.layouts import roles
+from kubedrill.apps.rehearsal.plan import settings
+from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.manifests import objects
+from kubedrill.cluster.manifests.releases import subcharts
+from kubedrill.cluster.operate.network_plugin import sources
+from kubedrill.cluster.twin.saved import twin_directory
+from kubedrill.drill.nightly import drill_file
+from kubedrill.production.endpoint import directory
+from kubedrill.production.runbook.layouts import roles
+from kubedrill.production.shared.login import Login
 from kubedrill.system import paths
 from kubedrill.system.documents import limits, loading, reading
-from kubedrill.twin.saved import twin_directory
+from kubedrill.system.errors import KubedrillError
 
 POD = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: lab\nspec:\n  containers: [{name: a}]\n"
 CLUSTER = """\

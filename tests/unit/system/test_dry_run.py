@@ -12,12 +12,12 @@ import requests
 from fake_kubernetes import ADMIN
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import publishing
-from kubedrill.providers.combined import AllProviders
-from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.docker.node import DockerNode
-from kubedrill.providers.kubernetes.node import PodNode
-from kubedrill.providers.vagrant.node import VagrantNode
+from kubedrill.cluster.nodes.combined import AllProviders
+from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.cluster.nodes.docker.node import DockerNode
+from kubedrill.cluster.nodes.kubernetes.node import PodNode
+from kubedrill.cluster.nodes.vagrant.node import VagrantNode
+from kubedrill.cluster.operate import publishing
 from kubedrill.system import dry_run
 
 NODE_CHANGES = ("write", "send", "stop", "start", "kill", "pause", "resume", "remove", "attach")

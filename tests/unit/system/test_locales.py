@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.providers.vagrant.vagrant_cli import Machines
+from kubedrill.cluster.nodes.vagrant.vagrant_cli import Machines
 from kubedrill.system import locales, shell
 from kubedrill.system.wait import until
 

@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters.cluster import Platform
-from kubedrill.clusters.up_phases import new_cluster
-from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import Busy
-from kubedrill.host import facts
-from kubedrill.providers.base import NetworkSpec
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host import facts
+from kubedrill.cluster.nodes.base import NetworkSpec
+from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.cluster.operate.up_phases import new_cluster
 from kubedrill.system import locks, parallel
+from kubedrill.system.errors import Busy
 
 
 @pytest.fixture(autouse=True)

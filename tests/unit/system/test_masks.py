@@ -16,9 +16,9 @@ from urllib.parse import quote, quote_plus
 import markupsafe
 import pytest
 
-from kubedrill.probes.own_service import parse_url_flag
-from kubedrill.rehearsal import evidence
-from kubedrill.results import nights, observed, run
+from kubedrill.apps.rehearsal import evidence
+from kubedrill.drill.probes.own_service import parse_url_flag
+from kubedrill.drill.results import nights, observed, run
 from kubedrill.system.masking import masks
 from kubedrill.system.masking.masks import HOSTS, SECRETS
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.errors import KubedrillError
 from kubedrill.system import dry_run, parallel, shell
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.wait import until
 
 # Seconds after which a test gives up.

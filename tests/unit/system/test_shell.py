@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import shell
+from kubedrill.system.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.signals

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cli import invoke
-from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.kube.access import kubeconfig_files
+from kubedrill.cluster.kube.access import kubeconfig_files
 from kubedrill.system import paths, system_errors
+from kubedrill.system.errors import KubedrillError, MissingPrerequisite
 
 
 @pytest.mark.parametrize(

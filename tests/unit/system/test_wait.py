@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from kubedrill.errors import Hopeless, KubedrillError, TimedOut
+from kubedrill.system.errors import Hopeless, KubedrillError, TimedOut
 from kubedrill.system.wait import until
 
 

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.checkup.fixes import component, patch_file
-from kubedrill.clusters.health import logs
-from kubedrill.errors import KubedrillError
+from kubedrill.apps.checkup.fixes import component, patch_file
+from kubedrill.cluster.operate.health import logs
+from kubedrill.cluster.twin.saved import twin_directory
 from kubedrill.system import paths, python, shell, system_errors
+from kubedrill.system.errors import KubedrillError
 from kubedrill.system.masking.masks import SECRETS
-from kubedrill.twin.saved import twin_directory
 
 TEXTS = {"small.yaml": "a", "large.yaml": "b" * 2**21}
 

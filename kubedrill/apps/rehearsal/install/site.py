@@ -1,0 +1,314 @@
+"""Provide the cluster for a rehearsal, and load the application's images into it."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import chain
+
+from kubedrill.apps.rehearsal.install import adjustments, admission_api, confinement, kube_proxy
+from kubedrill.apps.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host.docker import engine
+from kubedrill.cluster.images.formats import archives
+from kubedrill.cluster.nodes.base import File, Node
+from kubedrill.cluster.operate.cluster import Cluster, local_platform
+from kubedrill.cluster.operate.container_images import load, loaded_images
+from kubedrill.drill import report
+from kubedrill.drill.faults.errors import Unsupported
+from kubedrill.drill.run import Scenario, runner
+from kubedrill.drill.run.controllers import audit_log
+from kubedrill.drill.run.pool import Pool
+from kubedrill.drill.run.running.run_record import PageWriter
+from kubedrill.system import dry_run, parallel
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.locks import lock_cluster
+from kubedrill.system.terminal.console import Console
+from kubedrill.system.terminal.hints import name_flag
+
+MAX_ZONES = 3
+# Images that are read or loaded at the same time: Docker and tar use one core for each.
+_PARALLEL_IMAGES = 4
+# Settings that shorten a rehearsal's waits. A dead node is NotReady after 7 s. The kubelet renews
+# its lease every second (a quarter of the duration), so it may still stall for 6 s without harm. By
+# default, an autoscaler would need 15 s to scale a new workload to its minimum.
+SHORT_TIMINGS = {
+    "controllerManager": {
+        "node-monitor-grace-period": "7s",
+        "node-monitor-period": "500ms",
+        "horizontal-pod-autoscaler-sync-period": "2s",
+    },
+    "kubeletConfig": {
+        "nodeLeaseDurationSeconds": "4",
+        "nodeStatusUpdateFrequency": "3s",
+        # Restore the default, which setting the frequency above would override. Each status report
+        # wakes the daemons of all nodes.
+        "nodeStatusReportFrequency": "5m",
+    },
+}
+# For a cluster that never gets a second control plane node. Leader election is useless there, and
+# would write four leases a second.
+_TUNED_WITHOUT_ELECTIONS = {
+    **SHORT_TIMINGS,
+    "controllerManager": {**SHORT_TIMINGS["controllerManager"], "leader-elect": "false"},
+    "scheduler": {"leader-elect": "false"},
+}
+
+
+@dataclass(frozen=True)
+class Site:
+    """The cluster of a rehearsal.
+
+    Args:
+        images: the full names of the images that the nodes were given.
+        is_borrowed: if True, nothing in the cluster may be lost.
+        kept: whether the new cluster stays after the rehearsal.
+        adaptations: the notes on how the manifests were changed for this cluster.
+        is_audited: whether it was created with the audit log for drills of controllers.
+        measure: carries out one run on it, as `runner.measure` does.
+        pages: writes the final pages of the rehearsal.
+    """
+
+    cluster: Cluster
+    console: Console
+    images: frozenset[str]
+    is_borrowed: bool
+    kept: bool
+    adaptations: set[str] = field(default_factory=set)
+    is_audited: bool = False
+    measure: Callable[..., contextlib.AbstractContextManager[runner.Measured]] = runner.measure
+    pages: PageWriter = report
+
+
+@contextlib.contextmanager
+def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool) -> Iterator[Site]:
+    """Yield the cluster of that name, or a new one that is deleted afterwards unless `keep`.
+
+    Raises:
+        Unsupported: the kernel cannot play an event that the user has asked for.
+        KubedrillError: an image is missing, or there is no usable cluster.
+    """
+    is_borrowed = bool(name)
+    needs = merge_cluster_needs(plan, is_borrowed=is_borrowed, kept=keep)
+    # Build the programs that the drills use, before the cluster is created.
+    for drill in plan.drills:
+        runner.build(drill, console)
+    # Enable the audit log from the start only if all drills test controllers, and the cluster is
+    # disposable. Other drills, or the user of a kept cluster, may want their own audit settings.
+    all_drills_test_controllers = {drill.controllers for drill in plan.drills} == {True}
+    is_audited = all_drills_test_controllers and not (is_borrowed or keep)
+    pool = _create_pool(plan, name, keep=keep, is_audited=is_audited)
+    with (
+        dry_run.explained_by(lambda: runner.describe_builds(plan.drills)),
+        contextlib.closing(pool),
+        contextlib.ExitStack() as connections,
+    ):
+        cluster, images = _get_cluster_with_images(
+            plan, pool, needs, console, connections, is_borrowed=is_borrowed
+        )
+        yield Site(
+            cluster, console, _collect_image_names(images), is_borrowed, keep, is_audited=is_audited
+        )
+        if keep:
+            command = f"kubedrill kubeconfig --merge{name_flag(cluster.spec.name)}"
+            console.say(f"the cluster stays; to use it: {command}")
+
+
+def _create_pool(plan: RehearsalPlan, name: str, *, keep: bool, is_audited: bool) -> Pool:
+    """Return the pool that finds or creates the cluster, and deletes a new one when closed."""
+    is_borrowed = bool(name)
+    instead = "to rehearse on a new cluster, leave out --name"
+    return Pool(
+        name=name,
+        fresh=not is_borrowed,
+        keep=keep,
+        merge=False,
+        instead=instead,
+        once_serving=partial(_adjust_early, moves_dns=not plan.tests_controllers),
+        plane_files=_list_audit_files if is_audited else None,
+    )
+
+
+def _get_cluster_with_images(
+    plan: RehearsalPlan,
+    pool: Pool,
+    needs: Scenario,
+    console: Console,
+    connections: contextlib.ExitStack,
+    *,
+    is_borrowed: bool,
+) -> tuple[Cluster, list[load.Archive]]:
+    """Get the cluster from the pool, and load the images into it. Return both.
+
+    Args:
+        connections: keeps the pool's connections open after this function has returned.
+    """
+    with (
+        contextlib.ExitStack() as open_files,
+        parallel.ThreadPool(_PARALLEL_IMAGES) as background,
+    ):
+        read_image = partial(_read_image, console, open_files)
+        # Read the images of `--image` first, so that a missing one fails before a cluster
+        # exists.
+        given_names = dict.fromkeys(plan.settings.image)
+        images = parallel.results(background.start_each(read_image, given_names))
+        # Export the other images from Docker in the background, while the cluster comes up.
+        exports = [
+            background.start(_try_to_read, read_image, console, name)
+            for name in _find_in_docker(plan, console, images)
+        ]
+        cluster = _get_cluster(pool, needs, plan)
+        connections.enter_context(pool.kept_open())
+        confinement.require_possible(cluster, plan.settings.reach)
+        # A dry run ends here.
+        with lock_cluster(cluster.spec.name):
+            dry_run.stop_before_change(
+                f"apply the application to {runner.describe_cluster(cluster)}, drain and "
+                "kill its workers, and remove the application"
+            )
+            exported = filter(None, (call.result() for call in parallel.as_completed(exports)))
+            load_image = partial(_load_into_nodes, cluster, console)
+            images = parallel.results(background.start_each(load_image, chain(images, exported)))
+            if is_borrowed and images:
+                provider = local_platform(console).provider
+                loaded_images.remove_replaced(provider, cluster, console)
+    return cluster, images
+
+
+def _list_audit_files(spec: ClusterSpec) -> list[File]:
+    """Return the control plane's files that enable the audit log and admission policies.
+
+    A Helm chart may need the policies. Enabling them later would restart the API server, which
+    would disturb a drill of controllers.
+    """
+    flags = admission_api.list_flags(spec) if admission_api.is_off_by_default(spec) else ()
+    return audit_log.build_cluster_files(spec, flags)
+
+
+def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
+    """Return a cluster from the pool. If a kernel feature is missing, say which events need it."""
+    needs_by_event = plan.list_kernel_needs()
+    kernel = tuple(dict.fromkeys(chain.from_iterable(needs_by_event.values())))
+    try:
+        return pool.cluster(replace(needs, kernel=kernel))
+    except Unsupported as error:
+        missing = {lack.need for lack in error.lacks}
+        refused = [name for name in needs_by_event if missing.intersection(needs_by_event[name])]
+        refused_events = " and ".join(refused)
+        raise Unsupported(
+            f"{refused_events} cannot be played on this host; nothing was installed",
+            error.lacks,
+            todo=[*error.todo, f"or remove {refused_events} from {_name_event_flags(plan)}"],
+        ) from error
+
+
+def _name_event_flags(plan: RehearsalPlan) -> str:
+    """Return the flags in which the user has named events, for an error message."""
+    keys = ["event"] if plan.settings.event else []
+    if any(limit.event for limit in plan.limits.given):
+        keys.append("within")
+    return " and ".join(f"--{key} (in a file: `{key}`)" for key in keys)
+
+
+def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:
+    """Adjust a new cluster as soon as its API server responds.
+
+    Changing CoreDNS and kube-proxy this early saves restarting them. Errors are ignored, because
+    the installation makes the same changes later if they are still missing.
+    """
+    with contextlib.suppress(KubedrillError):
+        if moves_dns:
+            adjustments.place_dns_early(control_plane)
+        kube_proxy.request_cpu_early(control_plane)
+    with contextlib.suppress(KubedrillError):  # without it, a pod may start a few seconds later
+        adjustments.let_nodes_read_volumes(control_plane)
+
+
+def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -> Scenario:
+    """Return the cluster requirements of all events and drills.
+
+    They are wrapped in a `Scenario` with an empty body, because the pool takes that type.
+
+    Raises:
+        InvalidSpec: a drill needs another cluster than the other events.
+    """
+    workers = int(plan.settings.workers)
+    arguments = SHORT_TIMINGS if kept or plan.drills else _TUNED_WITHOUT_ELECTIONS
+    # Keep the default timings. With the short ones, a node would be NotReady before its kubelet has
+    # reconnected to the API server.
+    if plan.tests_controllers:
+        arguments = {}
+    settings = {
+        "workers": workers,
+        "zones": min(MAX_ZONES, workers),
+        "extraArgs": arguments,
+        "reach": plan.settings.reach,
+    }
+    if is_borrowed:
+        # An existing cluster keeps its own settings. It only needs enough workers.
+        settings = {"workers": 2}
+    needs = Scenario(EVENTS_RUN_NAME, "", "", lambda _: None, settings, pod_nodes=2)
+    for drill in plan.drills:
+        wanted = drill.without_preferred_settings() if is_borrowed or drill.controllers else drill
+        merged = wanted.within(needs.needs)
+        pod_nodes = max(needs.pod_nodes, wanted.pod_nodes)
+        needs = replace(needs, needs=merged.needs, pod_nodes=pod_nodes)
+    if is_borrowed:
+        return needs
+    for drill in plan.drills:
+        misfits = drill.without_preferred_settings().misfits(needs.spec("rehearsal"))
+        if misfits:
+            problem = f"{drill.name} needs another cluster than the other events"
+            raise InvalidSpec(problem, evidence=misfits)
+    return needs
+
+
+def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) -> load.Archive:
+    with console.step(f"read {image}"):
+        return open_files.enter_context(load.open_archive(local_platform(console).docker, image))
+
+
+def _try_to_read(
+    read: Callable[[str], load.Archive], console: Console, image: str
+) -> load.Archive | None:
+    """Return an image from Docker, or None if Docker cannot export it.
+
+    Docker may have an image without all its layers, or only for another processor.
+    """
+    try:
+        return read(image)
+    except KubedrillError as error:
+        console.say(
+            f"{engine.name()} could not export {image}, so the nodes will pull it: {error.what}"
+        )
+        return None
+
+
+def _find_in_docker(
+    plan: RehearsalPlan, console: Console, given: Sequence[load.Archive]
+) -> list[str]:
+    """Return the images of the manifests that Docker has, and `--image` does not give."""
+    docker = local_platform(console).docker
+    images = []
+    for image in plan.images():
+        full_name = archives.full_name(image)
+        if full_name and full_name not in _collect_image_names(given) and docker.has_image(image):
+            images.append(image)
+    return images
+
+
+def _load_into_nodes(cluster: Cluster, console: Console, archive: load.Archive) -> load.Archive:
+    with console.step(f"loaded {', '.join(archive.names)}"):
+        fallback = load.distribute(archive, cluster.nodes)
+    if fallback:
+        console.say(fallback)
+    return archive
+
+
+def _collect_image_names(images: Sequence[load.Archive]) -> frozenset[str]:
+    names: set[str] = set()
+    for archive in images:
+        names.update(archive.all_names())
+    return frozenset(names)

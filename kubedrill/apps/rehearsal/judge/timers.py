@@ -1,0 +1,186 @@
+"""Judge the user's limits as production's timers would have it.
+
+A rehearsal shortens two waits after a crash: for NotReady, and for the eviction. Whatever failed
+until one of them ended would fail for that much longer in production. The default limits need none
+of this, since they allow no outage that lasts until NotReady, and count the recovery from then.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from kubedrill.apps.rehearsal.event_kinds import EventCategory
+from kubedrill.apps.rehearsal.evidence import EventPart, Evidence, PlayedEvent
+from kubedrill.apps.rehearsal.judge import crashes, limits
+from kubedrill.apps.rehearsal.judge.measured_row import WATCH_LAG_SECONDS, RequestSeries
+from kubedrill.apps.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
+from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
+from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME
+from kubedrill.drill.judge.outages import is_within, select_failed
+from kubedrill.drill.judge.words.cell_sentences import TIMERS, describe_briefly
+from kubedrill.drill.results.run import RunOmission, Sample
+
+_DOUBT = "this cluster's timers are shorter than production's"
+# A p99 is missed if more than this percentage of requests fails or is slower.
+_P99_PERCENT = 1
+
+
+class _Estimate(NamedTuple):
+    """A figure in production.
+
+    Args:
+        is_certain: whether the row's own dead pods explain it. Else a failover of the application
+            may just have ended at the same time as a wait.
+        has_no_end: whether it lasted as long as the node was gone.
+    """
+
+    value: float
+    is_certain: bool = False
+    has_no_end: bool = False
+
+
+def check(
+    judge: RowJudge, claims: Sequence[Claim], event: PlayedEvent, evidence: Evidence
+) -> Iterator[Claim]:
+    """Yield a claim for each limit of the user's that a row has met only thanks to the timers."""
+    saved_grace = evidence.played.conditions.saved_grace
+    if saved_grace is None:
+        return
+    row = judge.row.name
+    missed_kinds = {claim.kind for claim in claims if claim.is_known or not claim.requirement.ok}
+    for kind, limit in limits.list_user_limits(evidence.limits, row, event.kind).items():
+        if kind in missed_kinds:
+            continue
+        if kind not in (DOWNTIME, RECOVERY_TIME):
+            bound = limit if kind == FAILURES else _P99_PERCENT
+            slowest = limit if kind == LATENCY else math.inf
+            estimates = list(_estimate_shares(judge, slowest, saved_grace))
+        else:
+            bound = limit
+            estimates = list(_estimate_durations(judge, kind, saved_grace))
+        if event.kind.nature is EventCategory.DRILL:
+            estimates = list(_estimate_in_drill(judge, kind, saved_grace))
+        beyond = [item for item in estimates if item.value > bound or item.has_no_end]
+        if beyond:
+            worst = max(beyond, key=lambda item: (item.is_certain, item.value))
+            text = (
+                f"with production's timers, {row} {_describe(kind, worst)} during "
+                f"{event.kind.name} (allowed: {describe_briefly(kind, limit)})"
+            )
+            is_harm = worst.is_certain and worst.value > bound
+            omission = RunOmission("harm" if is_harm else "untested", TIMERS, text)
+            yield _build_claim(omission, row, event, evidence)
+
+
+def _build_claim(omission: RunOmission, row: str, event: PlayedEvent, evidence: Evidence) -> Claim:
+    (requirement,) = omissions.list_requirements([omission], claims=())
+    rule = {EVENT_KEY: event.kind.name}
+    baseline = limits.find_baseline(evidence.limits, row, event.kind)
+    if baseline and set(baseline.missed) - {LATENCY}:
+        known = replace(requirement, ok=True, undecided="", proven=False, rule=rule)
+        return Claim(TIMERS, known, is_known=True)
+    requirement = replace(requirement, rule={**requirement.rule, **rule})
+    requirement = omissions.accept(requirement, evidence.limits.accepted_omissions)
+    return Claim(TIMERS, replace(requirement, excuse=_DOUBT if requirement.undecided else ""))
+
+
+def _describe(kind: str, estimate: _Estimate) -> str:
+    verb = "would" if estimate.is_certain else "may"
+    if kind not in (DOWNTIME, RECOVERY_TIME):
+        return f"{verb} lose or delay {estimate.value:.0f} % of its requests"
+    what = "be down" if kind == DOWNTIME else "keep failing"
+    if estimate.has_no_end:
+        return f"{verb} {what} until its node is back"
+    seconds = estimate.value
+    length = f"{seconds / 60:.0f} minutes" if seconds >= 120 else f"{seconds:.0f} s"
+    return f"{verb} {what} for about {length}"
+
+
+def _estimate_durations(judge: RowJudge, kind: str, saved_grace: float) -> Iterator[_Estimate]:
+    """Yield the length of each outage, or of each recovery, that one of the waits has ended."""
+    row = judge.row.name
+    outages = judge.list_outages()
+    for part in judge.parts:
+        eviction = part.eviction
+        if eviction is None:
+            continue
+        shortly_before = eviction.not_ready - WATCH_LAG_SECONDS
+        halfway = (part.fault_start + shortly_before) / 2
+        for outage in outages:
+            start = outage.start if kind == DOWNTIME else part.fault_start
+            seconds = min(outage.end, eviction.nodes_returned) - start
+            if crashes.has_awaited_eviction(outage, eviction):
+                delay = eviction.default_delays.get(row, saved_grace)
+                has_no_end = outage.end >= eviction.nodes_returned
+                yield _Estimate(seconds + delay, row in part.wiped, has_no_end)
+            elif outage.start < halfway and shortly_before < outage.end:
+                yield _Estimate(seconds + saved_grace, row in part.wiped)
+        requests = judge.measured.list_requests_in((shortly_before, eviction.nodes_returned))
+        failed = select_failed(requests)
+        if kind == RECOVERY_TIME and failed and failed[0].start < eviction.not_ready:
+            yield _Estimate(failed[-1].start - part.fault_start + saved_grace, row in part.hit)
+
+
+def _estimate_shares(judge: RowJudge, slowest: float, saved_grace: float) -> Iterator[_Estimate]:
+    """Yield, for each kind of connection, the percentage of requests that fail or are too slow."""
+
+    def count_bad(samples: Sequence[Sample]) -> int:
+        return sum(item.outcome != "ok" or item.end - item.start > slowest for item in samples)
+
+    for series in judge.measured.series:
+        samples = [sample for part in judge.parts for sample in series.select(part.window)]
+        bad_count = float(count_bad(samples))
+        count = float(len(samples))
+        for part in judge.parts:
+            for waiting, added_seconds in _list_waits(series, part, judge.row.name, saved_grace):
+                # A wait without failures must not thin out those of the other one.
+                if count_bad(waiting):
+                    added_count = added_seconds / series.probe.interval
+                    bad_count += added_count * count_bad(waiting) / len(waiting)
+                    count += added_count
+        if count > len(samples):
+            yield _Estimate(100 * bad_count / count)
+
+
+def _list_waits(
+    series: RequestSeries, part: EventPart, row: str, saved_grace: float
+) -> Iterator[tuple[list[Sample], float]]:
+    """Yield the last requests of each wait, and the seconds that production would add to it."""
+    eviction = part.eviction
+    if eviction is None:
+        return
+    halfway = (part.fault_start + eviction.not_ready) / 2
+    yield series.select((halfway, eviction.not_ready)), saved_grace
+    last_requests = series.select((eviction.time - 1, eviction.time))
+    if len(select_failed(last_requests)) > len(last_requests) / 2:
+        yield last_requests, eviction.default_delays.get(row, saved_grace) - saved_grace
+
+
+def _estimate_in_drill(judge: RowJudge, kind: str, saved_grace: float) -> Iterator[_Estimate]:
+    """Yield an estimate if requests failed for long while a pod on a lost node counted as ready.
+
+    A drill does not record when its nodes became NotReady.
+    """
+    (part,) = judge.parts
+    failed = select_failed(judge.measured.list_requests_in(part.window))
+    for pod in judge.measured.pods:
+        if pod.node not in part.lost_nodes or not saved_grace:
+            continue
+        deleted_at = pod.stopping[0] - WATCH_LAG_SECONDS if pod.stopping else math.inf
+        times = [item.start for item in failed if is_within(item.start, pod.ready)]
+        times = [time for time in times if time < deleted_at]
+        if not times or times[-1] - times[0] < (NODE_GRACE - saved_grace) / 2:
+            continue
+        if kind == DOWNTIME:
+            seconds = max((outage.measured for outage in judge.list_outages()), default=0)
+            if seconds >= (NODE_GRACE - saved_grace) / 2:
+                yield _Estimate(seconds + saved_grace)
+        elif kind == RECOVERY_TIME:
+            yield _Estimate(failed[-1].start - times[0] + saved_grace)
+        else:
+            sent = judge.measured.list_requests_in((times[0], times[-1]))
+            yield _Estimate(100 * len(times) / max(len(sent), len(times)))

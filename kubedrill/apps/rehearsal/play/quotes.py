@@ -1,0 +1,38 @@
+"""Read and shorten the output of the user's programs, to quote it in a rehearsal's report."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kubedrill.cluster.kube.objects import Object
+from kubedrill.cluster.manifests import secret_objects
+from kubedrill.cluster.manifests.pods import all_containers
+from kubedrill.drill.run.lab import Lab
+from kubedrill.system.masking.masks import SECRETS
+
+_MAX_QUOTE_LENGTH = 300
+# The kubelet sends these errors in place of a log, and `kubectl logs` prints them as a success.
+_KUBELET_ERRORS = (
+    "unable to retrieve container logs",
+    "failed to try resolving symlinks",
+    "failed to open log file",
+    "failed to create fsnotify watcher",
+)
+
+
+def shorten_to_one_line(lab: Lab, lines: Sequence[str]) -> str:
+    """Return the end of a program's output as one short line, without secrets."""
+    secret_objects.register_cluster(lab.api)
+    return SECRETS.in_text("\n".join(lines)).replace("\n", " | ")[-_MAX_QUOTE_LENGTH:]
+
+
+def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:
+    """Return the log lines of all containers of a pod. `flags` are passed to `kubectl logs`."""
+    metadata = pod["metadata"]
+    lines = []
+    for container in all_containers(pod["spec"]):
+        selectors = (f"--namespace={metadata['namespace']}", f"--container={container['name']}")
+        result = lab.kubectl("logs", metadata["name"], *selectors, *flags, check=False)
+        if result.status == 0 and not result.stdout.startswith(_KUBELET_ERRORS):
+            lines += result.stdout.strip().splitlines()
+    return lines

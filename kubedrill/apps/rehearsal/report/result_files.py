@@ -1,0 +1,206 @@
+"""Write the report files of a rehearsal, its suggested fixes, and the copy for `--out`."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from kubedrill.apps.checkup.findings import describe_held_back
+from kubedrill.apps.checkup.fixes import component
+from kubedrill.apps.rehearsal import evidence as evidence_file
+from kubedrill.apps.rehearsal.evidence import Evidence
+from kubedrill.apps.rehearsal.judge import table
+from kubedrill.apps.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
+from kubedrill.drill import report
+from kubedrill.drill.judge.words import notes
+from kubedrill.drill.report import cells, publish
+from kubedrill.drill.report.summary import compose
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.run import Run, Sample, Step
+from kubedrill.drill.run import runner
+from kubedrill.drill.run.output import narrator, repeat_command
+from kubedrill.drill.run.running.run_record import PageWriter
+from kubedrill.system import dry_run, locks, paths
+from kubedrill.system.errors import InvalidSpec, KubedrillError
+from kubedrill.system.masking.masks import SECRETS
+from kubedrill.system.terminal.console import Console
+
+# Subdirectories of a report: the kustomize component, and the report of the run with the fixes.
+FIXES_DIRECTORY = "fixes"
+_WITH_FIXES_DIRECTORY = "with-fixes"
+# The files that are copied to `--out`. Logs and commands are not, since CI may publish the copy.
+_PUBLISHED_PATTERNS = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
+# What such a copy advises in place of `compose.READ_THE_LOGS`.
+FIND_THE_LOGS = "read the timeline; the logs of nodes and pods stay in the directory of the run"
+
+
+@dataclass(frozen=True)
+class RehearsalResult:
+    """A judged run, with the values that it was judged from, and the directory of its report.
+
+    Args:
+        old_version_crashed: whether the old version of `--from` has failed by its own fault.
+        adaptations: the notes on how the manifests were changed to fit the cluster.
+        original: the run's own directory, if `directory` is the copy in `--out`.
+    """
+
+    run: Run
+    samples: Mapping[str, Sequence[Sample]]
+    evidence: Evidence
+    directory: Path
+    old_version_crashed: bool = False
+    adaptations: frozenset[str] = frozenset()
+    original: Path | None = None
+
+
+@contextlib.contextmanager
+def reserve_out_directory(out: Path | None) -> Iterator[None]:
+    """Create and lock the directory of `--out` before the rehearsal, so that errors show early."""
+    if out is None:
+        yield
+        return
+    with locks.lock_directory(out):
+        try:
+            if out.exists() or not dry_run.is_on():
+                out.mkdir(parents=True, exist_ok=True)
+            existing = [
+                name
+                for name in (*_PUBLISHED_PATTERNS, FIXES_DIRECTORY, _WITH_FIXES_DIRECTORY)
+                if any(out.glob(name))
+            ]
+        except OSError as error:
+            raise KubedrillError(f"--out: {out} cannot be created: {error.strerror}") from error
+        if existing:
+            problem = f"--out: {out} has {existing[0]} already; nothing was changed"
+            raise InvalidSpec(problem, todo=["name a new directory"])
+        yield
+
+
+def save_run(
+    measured: runner.Measured, run: Run, evidence: Evidence, console: Console
+) -> RehearsalResult:
+    """Save a judged run, with the cluster's logs if it has not passed.
+
+    The checks of the table's cells are also printed, and appended to the run's event log.
+    """
+    steps = list(run.steps)
+    for requirement in filter(table.belongs_to_cell, run.requirements):
+        text, kind = narrator.describe(requirement)
+        steps.append(Step(run.duration, "verify", text, kind))
+        console.say(narrator.describe_verbosely(requirement))
+    run = replace(run, steps=tuple(steps))
+    evidence_file.save(evidence, measured.directory)
+    measured.keep(run)
+    return RehearsalResult(run, measured.samples, evidence, measured.directory)
+
+
+def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
+    """Put the pages of later runs beside that of the first run, and name them in its notes."""
+    remarks = []
+    background = first.run.background
+    for result in later:
+        page = f"drill-{result.run.drill}.html"
+        paths.copy_atomically(result.directory / "index.html", first.directory / page)
+        pointer = f"its own report is beside this one: {page}"
+        # This is not a drill, but the run of the ordinary events, which follows the run of a
+        # release.
+        if result.run.drill == EVENTS_RUN_NAME:
+            remarks += [note for note in result.run.notes if note not in first.run.notes]
+            background += tuple(note for note in result.run.background if note not in background)
+            remarks.append(f"the timeline of the other events is beside this page: {page}")
+        else:
+            remarks.append(f"{result.run.drill}: {result.run.verdict}; {pointer}")
+    run = replace(first.run, background=background)
+    joined = replace(first, run=notes.add_notes(run, remarks))
+    return write(joined) if later else joined
+
+
+def finish_report(
+    plan: RehearsalPlan,
+    result: RehearsalResult,
+    fixed: RehearsalResult | None,
+    out: Path | None,
+    pages: PageWriter,
+) -> RehearsalResult:
+    """Add the fixes and their table to a report, and copy it to `out`.
+
+    Args:
+        fixed: the result of the second run, with the fixes; None if there was none.
+    """
+    run = _fold_adaptations(result.run, result.adaptations)
+    # Record the command that repeats this run.
+    run = repeat_command.add_to_run(run, result.directory)
+    manifests = plan.manifests
+    run = _add_fix_results(run, plan, fixed)
+    if manifests.has_fixes and run.is_rehearsal:
+        files = component.render_files(manifests.findings, manifests.inventory)
+        component.write(result.directory / FIXES_DIRECTORY, SECRETS.in_data(files))
+    result = write(replace(result, run=run), pages)
+    if out is None:
+        return result
+    _publish(result.directory, out)
+    if fixed is not None:
+        _publish(fixed.directory, out / _WITH_FIXES_DIRECTORY)
+    return replace(result, directory=out, original=result.directory)
+
+
+def _add_fix_results(run: Run, plan: RehearsalPlan, fixed: RehearsalResult | None) -> Run:
+    """Write the report of the run with the fixes. Return `run` with those cells, and notes."""
+    manifests = plan.manifests
+    if fixed is not None:
+        write(fixed)
+        run = replace(run, rehearsal=replace(run.rehearsal, with_fixes=fixed.run.rehearsal.cells))
+        if fixed.run.verdict != "passed":
+            run = notes.add_notes(run, [f"with the fixes: {fixed.run.bare_reason}"])
+    if plan.settings.with_fixes and not manifests.has_fixes:
+        remark = "no change is safe to make for you, so nothing was played with fixes"
+        run = notes.add_notes(run, [remark])
+    if plan.settings.with_fixes:
+        # Say which patches were withheld as unsafe.
+        run = notes.add_notes(run, describe_held_back(manifests.findings))
+    return run
+
+
+def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
+    """If there are several adaptations, show only their count in the summary.
+
+    The single notes go to `background`, which only the full report shows.
+    """
+    if len(adaptations) < 2:
+        return run
+    count_note = f"{len(adaptations)} settings were adapted to this cluster; the report lists them"
+    adaptation_notes = tuple(note for note in run.notes if note in adaptations)
+    return notes.add_notes(
+        replace(run, background=(*run.background, *adaptation_notes)), [count_note]
+    )
+
+
+def write(result: RehearsalResult, pages: PageWriter = report) -> RehearsalResult:
+    """Write all files of a report anew, or none."""
+    contents = {
+        run_files.FILE: run_files.render(result.run),
+        evidence_file.FILE: evidence_file.render(result.evidence),
+        "summary.md": cells.markdown(SECRETS.in_data(result.run)),
+    }
+    with paths.staging(result.directory, contents):
+        pages.write(result.run, result.samples, result.directory)
+    return result
+
+
+def _publish(source: Path, target: Path) -> None:
+    contents = {}
+    for pattern in _PUBLISHED_PATTERNS:
+        for file in source.glob(pattern):
+            content = file.read_bytes()
+            if file.suffix == ".html":
+                advice = compose.READ_THE_LOGS.advice.encode()
+                content = content.replace(advice, FIND_THE_LOGS.encode())
+                content = publish.drop_link_to_previous(content)
+            contents[file.name] = content
+    with paths.staging(target, contents):
+        if (source / FIXES_DIRECTORY).exists():
+            with paths.replacing(target / FIXES_DIRECTORY) as unfinished:
+                shutil.copytree(source / FIXES_DIRECTORY, unfinished)

@@ -1,0 +1,375 @@
+"""Report the state of a cluster: `kubedrill status`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
+
+from kubedrill.cluster.config.network_plugin import NetworkPlugin
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.kube import checks, client, plugins
+from kubedrill.cluster.kube.client import Kube, NodeSnapshot
+from kubedrill.cluster.kube.components import etcd, metallb
+from kubedrill.cluster.kubeadm.kubeadm_config import node_name
+from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node
+from kubedrill.cluster.nodes.metadata import describe_unfinished_restore
+from kubedrill.cluster.nodes.record import describe, resume_command
+from kubedrill.cluster.operate import fault_journals
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.data.lost_volumes import LostClaim, lost_claims
+from kubedrill.cluster.operate.fault_journals import LeftFault
+from kubedrill.cluster.operate.health import node_checks, outage
+from kubedrill.cluster.operate.health.node_checks import NodeProblems
+from kubedrill.system import parallel
+from kubedrill.system.errors import KubedrillError, NotFound
+from kubedrill.system.terminal.hints import name_flag
+
+# Time limit for one response of the API or a node.
+_RESPONSE_SECONDS = 5
+# The value of `ClusterStatus.api` if the API responds.
+ANSWERS = "answers"
+
+
+@dataclass(frozen=True)
+class NodeStatus:
+    """State of one node.
+
+    Args:
+        state: the state of the container or VM, such as 'running'.
+        kubernetes: the state of the Node object with the kubelet's version, such as 'Ready
+            v1.34.3'. It is 'unknown' if the API lacks the node, and '-' for a load balancer or an
+            etcd node.
+        cordoned: whether the node takes no new pods, as after a drain that failed.
+    """
+
+    name: str
+    role: str
+    state: str
+    address: str
+    kubernetes: str
+    cordoned: bool = False
+    zone: str = ""
+
+
+@dataclass(frozen=True)
+class ClusterStatus:
+    """State of a cluster.
+
+    Lost claims and left faults do not make the cluster itself unhealthy. While a lab is open,
+    `left_faults`, `reset` and `without_etcd` are empty, so that they do not reveal the cause.
+
+    Args:
+        api: ANSWERS, or the reason why the API does not respond.
+        healthy: whether everything runs as the spec says.
+        hollow: the number of hollow nodes in the spec.
+        hollow_ready: the number of hollow nodes that are Ready.
+        waits: what the user has yet to install before pods can run; '' if nothing is missing.
+        lost_claims: the PersistentVolumeClaims whose data is gone.
+        left_faults: the faults that drills have not undone.
+        reset: the nodes on which `kubeadm reset` ran.
+        without_etcd: the running nodes whose member of etcd does not run.
+        plugin: the user's network plugin, with its version.
+        plugin_problem: which pods of that plugin are not ready.
+        has_version_advice: whether `kubernetes` says how to continue an interrupted command.
+        has_api_advice: whether `api` names a command that brings the API back.
+    """
+
+    name: str
+    kubernetes: str
+    server: str
+    api: str
+    healthy: bool
+    nodes: tuple[NodeStatus, ...]
+    hollow: int = 0
+    hollow_ready: int = 0
+    waits: str = ""
+    lost_claims: tuple[LostClaim, ...] = ()
+    left_faults: tuple[LeftFault, ...] = ()
+    reset: tuple[str, ...] = ()
+    without_etcd: tuple[str, ...] = ()
+    plugin: str = ""
+    plugin_problem: str = ""
+    has_version_advice: bool = False
+    has_api_advice: bool = False
+
+    @property
+    def does_api_respond(self) -> bool:
+        return self.api == ANSWERS
+
+    @property
+    def hollow_summary(self) -> str:
+        """One line that says how many hollow nodes are Ready, and what to do if some are not."""
+        if not self.does_api_respond:
+            return f"hollow nodes: {self.hollow}, state unknown"
+        line = f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready"
+        if self.hollow_ready < self.hollow:
+            line += "; to restart kwok, run the same `kubedrill up` again"
+        return line
+
+    @property
+    def summary(self) -> str:
+        """One line about the nodes that are not Ready, or else about the API and hollow nodes."""
+        if self.does_api_respond and not self.healthy and self._list_problems():
+            return ", ".join(self._list_problems())
+        if self.hollow:
+            return f"{self.api_in_words}; {self.hollow_summary}"
+        return self.api_in_words
+
+    def _list_problems(self) -> list[str]:
+        problems = []
+        for node in self.nodes:
+            if node.state != "running":
+                problems.append(f"{node.name} is {node.state}")
+            elif node.name in self.reset:
+                problems.append(f"{node.name} was reset")
+            elif node.name in self.without_etcd:
+                problems.append(f"etcd does not run on {node.name}")
+            elif node.kubernetes.startswith("NotReady"):
+                problems.append(f"{node.name} is NotReady")
+            elif node.kubernetes == "unknown":
+                problems.append(f"{node.name} has not joined")
+        return [*problems, self.plugin_problem] if self.plugin_problem else problems
+
+    @property
+    def api_in_words(self) -> str:
+        """The value of `api` for display. JSON output keeps 'answers', which scripts rely on."""
+        return "responds" if self.does_api_respond else self.api
+
+
+def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
+    """If the user chose `network: none` and has installed no plugin yet, say what to install.
+
+    Return '' otherwise.
+    """
+    node_names = [node_name(spec, key) for key in spec.node_keys()]
+    if spec.network != "none" or not checks.without_plugin(nodes, node_names):
+        return ""
+    subnets = ",".join(spec.pod_subnets())
+    return (
+        "nodes are NotReady until you install a network plugin; "
+        f"set its subnet for pods to {subnets}"
+    )
+
+
+def cluster_status(
+    cluster: Cluster, also: Callable[[Kube], object] = lambda _: None
+) -> ClusterStatus:
+    """Return the state of a cluster.
+
+    If the API or a node does not respond, report that instead of raising.
+
+    Args:
+        also: called with the API client if the API responds, so that the caller can read more.
+    """
+    states = {node.name: _read_state(node) for node in cluster.nodes}
+    nodes_to_check = _list_nodes_to_check(cluster, states)
+    etcd_nodes = etcd.etcd_nodes(cluster.nodes)
+
+    def check_node(node: Node) -> str:
+        return node_checks.find_problem(
+            node, has_etcd_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
+        )
+
+    with parallel.ThreadPool() as pool:
+        # The nodes are checked in the background while this thread reads the API.
+        checks = pool.start_each(check_node, nodes_to_check)
+        status = _build_status(cluster, states, _read_api(cluster, states, also))
+        problems = NodeProblems.from_results(nodes_to_check, parallel.results(checks))
+    has_node_problems = bool(problems.reset or problems.without_etcd)
+    return replace(
+        status,
+        healthy=status.healthy and not has_node_problems,
+        left_faults=fault_journals.find_leftover_faults(cluster.spec.name),
+        reset=problems.reset,
+        without_etcd=problems.without_etcd,
+    )
+
+
+def _list_nodes_to_check(cluster: Cluster, states: Mapping[str, str]) -> list[Node]:
+    """Return the running nodes of Kubernetes and etcd; none if a learner works on the cluster."""
+    if cluster.awaits_manual_install or fault_journals.has_lab(cluster.spec.name):
+        return []
+    nodes = [node for node in cluster.nodes if node.role != "load-balancer"]
+    return [node for node in nodes if states[node.name] == "running"]
+
+
+@dataclass
+class _ApiReport:
+    """What the API has reported. If it stops responding, the fields that were read stay.
+
+    Args:
+        state: ANSWERS, or the reason why the API does not respond.
+        has_advice: whether that reason names a command that helps.
+    """
+
+    state: str = ANSWERS
+    has_advice: bool = False
+    nodes: Mapping[str, NodeSnapshot] = field(default_factory=dict)
+    hollow_ready: int = 0
+    plugin: plugins.Plugin | None = None
+    lost_claims: tuple[LostClaim, ...] = ()
+
+
+def _read_api(
+    cluster: Cluster, states: Mapping[str, str], read_more: Callable[[Kube], object]
+) -> _ApiReport:
+    """Read nodes, the network plugin and lost claims from the API, or find out why it is down.
+
+    Args:
+        states: the state of each container or VM, by node name.
+    """
+    if half_restored_checkpoint := cluster.restoring:
+        reason = describe_unfinished_restore(cluster.spec.name, half_restored_checkpoint)
+        return _ApiReport(state=reason, has_advice=True)
+    if reason := _explain_stopped_endpoint(cluster, states):
+        return _ApiReport(state=reason, has_advice=True)
+    report = _ApiReport()
+    try:
+        api = cluster.open_api(_RESPONSE_SECONDS)
+        report.nodes = {node.name: node for node in api.nodes()}
+        if cluster.spec.hollow:
+            report.hollow_ready = sum(api.hollow().values())
+        if not cluster.spec.has_flannel:
+            report.plugin = api.plugin()
+        # A failure of these extra requests does not make the API count as down.
+        with contextlib.suppress(client.ApiUnavailable):
+            report.lost_claims = lost_claims(cluster, api)
+            read_more(api)
+    except NotFound as error:
+        report.state = error.what
+    except client.ApiUnavailable as error:
+        # During a lab, do not reveal the cause: the learner has to find it.
+        cause = None if fault_journals.has_lab(cluster.spec.name) else outage.find_cause(cluster)
+        if cause:
+            report.state = "; ".join([cause.what, *cause.todo])
+            report.has_advice = bool(cause.todo)
+        else:
+            report.state = f"{error.what}: {'; '.join(error.evidence)}"[:120]
+    return report
+
+
+def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiReport) -> ClusterStatus:
+    """Return the state of a cluster as far as its provider and its API know it."""
+    spec = cluster.spec
+    does_api_respond = report.state == ANSWERS
+    nodes = tuple(
+        _build_node_status(spec, node, states[node.name], report.nodes.get(node.name))
+        for node in cluster.nodes
+    )
+    plugin_advice = "" if report.plugin else plugin_missing(spec, report.nodes.values())
+    is_plugin_ready, plugin_state = checks.plugin_ready(report.plugin)
+    if does_api_respond and not report.plugin and isinstance(spec.network, NetworkPlugin):
+        is_plugin_ready = False
+        plugin_state = "the network plugin is missing"
+    is_healthy = (
+        does_api_respond
+        and not cluster.unfinished
+        and _are_nodes_healthy(spec, nodes, report, may_be_not_ready=bool(plugin_advice))
+        and is_plugin_ready
+    )
+    return ClusterStatus(
+        name=spec.name,
+        kubernetes=_describe_version(cluster),
+        server=cluster.server,
+        api=report.state,
+        healthy=is_healthy,
+        nodes=nodes,
+        hollow=spec.hollow,
+        hollow_ready=report.hollow_ready,
+        waits=plugin_advice,
+        lost_claims=report.lost_claims,
+        plugin=str(report.plugin or ""),
+        plugin_problem="" if is_plugin_ready else plugin_state,
+        has_version_advice=any(task != "restore" for task in cluster.unfinished),
+        has_api_advice=report.has_advice,
+    )
+
+
+def _are_nodes_healthy(
+    spec: ClusterSpec, nodes: Collection[NodeStatus], report: _ApiReport, *, may_be_not_ready: bool
+) -> bool:
+    """Return whether all nodes of a spec exist, are running, have joined, and are Ready.
+
+    Args:
+        may_be_not_ready: the user has yet to install a network plugin, so NotReady is expected.
+    """
+    are_ready = all(report.nodes[node.name].ready for node in nodes if node.name in report.nodes)
+    return (
+        len(nodes) == spec.count_nodes()
+        and all(node.state == "running" for node in nodes)
+        and (are_ready or may_be_not_ready)
+        and len(report.nodes) == len(spec.node_keys())
+        and report.hollow_ready >= spec.hollow
+    )
+
+
+def _build_node_status(
+    spec: ClusterSpec, node: Node, state: str, snapshot: NodeSnapshot | None
+) -> NodeStatus:
+    return NodeStatus(
+        name=node.name,
+        role=node.role,
+        state=state,
+        address=node.address,
+        kubernetes=_describe_node_object(node.role, snapshot),
+        cordoned=snapshot.unschedulable if snapshot else False,
+        zone=snapshot.zone if snapshot else spec.zone_of(node.name),
+    )
+
+
+def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
+    """Return the Services of type LoadBalancer that get no address because MetalLB is missing."""
+    api = api or cluster.open_api(5)
+    waiting = [
+        f"{service['metadata']['namespace']}/{service['metadata']['name']}"
+        for service in api.items("/api/v1/services")
+        if service["spec"].get("type") == "LoadBalancer"
+        and not service["status"].get("loadBalancer", {}).get("ingress")
+    ]
+    return waiting if waiting and not api.has_namespace(metallb.NAMESPACE) else []
+
+
+def _describe_version(cluster: Cluster) -> str:
+    """Return the Kubernetes version, followed by a note on each interrupted command."""
+    name = cluster.spec.name
+    version = cluster.spec.version()
+    for task, subject in cluster.unfinished.items():
+        if task == "upgrade":
+            command = resume_command(name, task, subject)
+            version += f" on its way to {subject} (continue: {command})"
+        elif task != "restore":  # the line about the API names an unfinished restore
+            version += f", {describe(name, task, subject)}"
+    return version
+
+
+def _read_state(node: Node) -> str:
+    try:
+        return node.state()
+    except KubedrillError:
+        return "gone"
+
+
+def _explain_stopped_endpoint(cluster: Cluster, states: Mapping[str, str]) -> str:
+    """If the node with the API endpoint is stopped or paused, say so, and which command helps.
+
+    Return '' otherwise.
+    """
+    # The first node is the load balancer, or the only control plane.
+    endpoint_node = cluster.nodes[0].name if cluster.nodes else ""
+    state = states.get(endpoint_node, "running")
+    if state not in ("stopped", "paused"):
+        return ""
+    are_all_alike = set(states.values()) == {state}
+    description = state if are_all_alike else f"{endpoint_node} is {state}"
+    command = "resume" if state == "paused" else "start"
+    return f"{description} (run: kubedrill {command}{name_flag(cluster.spec.name)})"
+
+
+def _describe_node_object(role: str, node: NodeSnapshot | None) -> str:
+    if role not in KUBERNETES_ROLES:
+        return "-"
+    if node is None:
+        return "unknown"
+    cordoned = ", cordoned" if node.unschedulable else ""
+    return f"{'Ready' if node.ready else 'NotReady'}{cordoned} {node.version}"

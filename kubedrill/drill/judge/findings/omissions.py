@@ -1,0 +1,118 @@
+"""Decide which omissions of a run bear on its verdict: all, unless `_EXEMPTIONS` says why not."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from enum import Enum
+from typing import NamedTuple
+
+from kubedrill.cluster.config.value_types import did_you_mean
+from kubedrill.drill.judge.requirements import mark_undecided
+from kubedrill.drill.results.run import OmissionKind, Requirement, RunOmission
+
+# The `kind` of the requirement that an omission becomes.
+OMISSION_KIND = "omission"
+
+
+class DrillClaim(Enum):
+    """What a pass would tell the user about production. It follows from what a run does."""
+
+    CONTROL_PLANE = "the API outlasts a fault of the control plane"
+    POD_NETWORK = "the network plugin does its work"
+    UPGRADE = "the upgrade works, and keeps every setting"
+
+
+class _Exemption(NamedTuple):
+    """Why a kind of omission does not matter, and the one claim for which it does."""
+
+    reason: str
+    but_for: DrillClaim | None = None
+
+
+_EXEMPTIONS: dict[OmissionKind, _Exemption] = {
+    # What a twin, or a cluster from a file of kubeadm, lacks.
+    "setting": _Exemption(
+        "it concerns production's servers, secrets, hardware or size, and no fault goes through it"
+    ),
+    "edit": _Exemption("the same holds for a hand edit that the twin lacks", DrillClaim.UPGRADE),
+    "unread-kubelets": _Exemption("their ConfigMap has the timers", DrillClaim.UPGRADE),
+    "version": _Exemption("versions fail over alike, and the verdict says so", DrillClaim.UPGRADE),
+    "plugin": _Exemption("Kubernetes moves pods alike with any plugin", DrillClaim.POD_NETWORK),
+    "load-balancer": _Exemption("it acts only if an API server fails", DrillClaim.CONTROL_PLANE),
+    # What the firewall has blocked.
+    "pod-traffic": _Exemption("an application that meets its limits has not needed it"),
+    "node-traffic": _Exemption("no step of the runbook has sent it"),
+    # What a runbook does not get.
+    "file": _Exemption("a step that needs it fails, or is an omission of its own"),
+    "packages": _Exemption("downtime comes from the drains, restarts and reboots, which are real"),
+    "binaries": _Exemption("the components are restarted all the same"),
+    "roles": _Exemption("the runbook leaves these nodes out in production, too"),
+    # What a rehearsal does not install, send or play.
+    "object": _Exemption("the application has started without it"),
+    "adapted": _Exemption("the same pods run, and the same faults hit them"),
+    "request": _Exemption("the verdict speaks only of the requests that its table names"),
+    "old-version": _Exemption("a release can harm only what works before it, and changes"),
+    "zones": _Exemption("the cluster that you named has none to lose, and the verdict says so"),
+    # What a drill does differently.
+    "timers": _Exemption("the drill's limits follow its timers, and yours follow production's"),
+    "procedure": _Exemption("the verdict is on the drill's own procedure"),
+    "chosen": _Exemption("the verdict names only what was asked for"),
+}
+# These kinds do not leave a claim open, but refute it.
+_HARMS: tuple[OmissionKind, ...] = ("edit", "failed-job", "harm")
+
+
+def explain_exemption(omission: RunOmission, claims: Collection[DrillClaim]) -> str:
+    """Return why an omission does not bear on a run with these claims; '' if it does."""
+    exemption = _EXEMPTIONS.get(omission.kind)
+    return exemption.reason if exemption and exemption.but_for not in claims else ""
+
+
+def list_requirements(
+    omissions: Iterable[RunOmission], claims: Collection[DrillClaim]
+) -> list[Requirement]:
+    """Return a missed or undecided requirement for each omission that bears on the verdict."""
+    requirements = []
+    for omission in dict.fromkeys(omissions):
+        if explain_exemption(omission, claims):
+            continue
+        is_harm = omission.kind in _HARMS
+        text = f"{'harm' if is_harm else 'not tested'}: {omission.name}"
+        rule = {"kind": OMISSION_KIND, "omission": omission.kind, "name": omission.name}
+        requirement = Requirement(text, omission.text, False, rule, proven=is_harm)
+        requirements.append(requirement if is_harm else mark_undecided(requirement, ""))
+    return requirements
+
+
+def accept(requirement: Requirement, names: Collection[str]) -> Requirement:
+    """Return a requirement as met if it stands for an omission with one of these names."""
+    if requirement.kind != OMISSION_KIND or requirement.rule["name"] not in names:
+        return requirement
+    measured = f"accepted: {requirement.measured}"
+    return replace(requirement, measured=measured, ok=True, undecided="", proven=False)
+
+
+def describe_unused(names: Iterable[str], requirements: Collection[Requirement]) -> list[str]:
+    """Return a note for each name of `--accept` that has accepted nothing."""
+    accepted_names, open_names = list_accepted(requirements), list_open(requirements)
+    return [
+        f"--accept {name} had no effect: the verdict rests on nothing of that name"
+        + (did_you_mean(name, open_names) if open_names else "")
+        for name in names
+        if name not in accepted_names
+    ]
+
+
+def list_accepted(requirements: Iterable[Requirement]) -> list[str]:
+    return _list_names(item for item in requirements if item.ok)
+
+
+def list_open(requirements: Iterable[Requirement]) -> list[str]:
+    """Return the names of the omissions that keep a run from passing."""
+    return _list_names(item for item in requirements if not item.ok)
+
+
+def _list_names(requirements: Iterable[Requirement]) -> list[str]:
+    names = [item.rule["name"] for item in requirements if item.kind == OMISSION_KIND]
+    return list(dict.fromkeys(names))

@@ -1,0 +1,137 @@
+"""Keep faults in place during a block, and record when they were."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import NamedTuple, Protocol
+
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.injection import inject
+from kubedrill.drill.faults.model import Fault
+from kubedrill.drill.faults.undo.journal import Entry, Journal
+from kubedrill.drill.judge.findings.omissions import DrillClaim
+from kubedrill.drill.results.run import (
+    FaultSpan,
+)
+from kubedrill.drill.run.lab_parts.internals import LabInternals
+from kubedrill.drill.run.output.narrator import Narrator
+from kubedrill.drill.run.recording.periods import CrashPeriod, FaultPeriod
+from kubedrill.drill.run.sampling import fault_effects
+from kubedrill.drill.run.sampling.monitor import Monitor
+from kubedrill.system import live_line
+
+
+class _BreakingLab(Protocol):
+    """The members of `Lab` that this module uses."""
+
+    cluster: Cluster
+    internal: LabInternals
+    monitor: Monitor
+    now: Callable[[], float]
+
+    def from_now(self) -> float: ...
+
+    def note(self, text: str) -> None: ...
+
+
+class _Injection(NamedTuple):
+    """A fault that was injected, with its entry in the journal, and when its injection began."""
+
+    fault: Fault
+    entry: Entry
+    start: float
+
+
+@contextlib.contextmanager
+def in_place(
+    lab: _BreakingLab, faults: Sequence[Fault], role: str, journal: Journal, narrator: Narrator
+) -> Iterator[FaultPeriod]:
+    """Inject faults in order, and undo them after the block, as `Lab.fault` describes."""
+    narrator.enter("fault")
+    claims = fault_effects.list_claims(faults, lab.cluster)
+    lab.internal.claims.update(claims)
+    period = FaultPeriod(lab.now)
+    injections: list[_Injection] = []
+    stopped_nodes = fault_effects.list_stopped_nodes(faults, lab.cluster)
+    polling_often = partial(lab.monitor.recorder.polling_often, stopped_nodes)
+    try:
+        # `undos` unwinds first and undoes the faults. Contexts entered on `during_undo` last
+        # until then.
+        with contextlib.ExitStack() as during_undo, contextlib.ExitStack() as undos:
+            lab.internal.services.warn_if_all_pods_hit(
+                fault_effects.list_emptied_nodes(faults, lab.cluster)
+            )
+            with polling_often():
+                for fault in faults:
+                    injections.append(_inject(lab, fault, undos, journal, narrator))
+            injected_at = lab.from_now()
+            if injections:
+                period.start = injections[0].start
+            try:
+                yield period
+                lab.internal.services.require_emptied(
+                    fault_effects.list_drained_nodes(faults, lab.cluster)
+                )
+            finally:
+                if not fault_effects.are_planned(faults):
+                    crash = CrashPeriod(
+                        period.start,
+                        injected_at,
+                        lab.now(),
+                        hits_control_plane=DrillClaim.CONTROL_PLANE in claims,
+                        is_aimed_at_service=fault_effects.aim_at_service(faults),
+                    )
+                    lab.internal.services.crashes.append(crash)
+                during_undo.enter_context(polling_often())
+                narrator.enter("heal")
+                during_undo.enter_context(live_line.waiting_for("the fault to be undone"))
+    finally:  # also if a later fault could not be injected
+        ended_at = lab.from_now()
+        undone_names = _record(lab, injections, role, journal, ended_at)
+        if undone_names:
+            narrator.step("undone: " + ", ".join(undone_names), "heal")
+        period.close(ended_at)
+    narrator.enter("converge")
+
+
+def _inject(
+    lab: _BreakingLab,
+    fault: Fault,
+    undos: contextlib.ExitStack,
+    journal: Journal,
+    narrator: Narrator,
+) -> _Injection:
+    """Inject a fault, and add its undo to `undos`."""
+    fault_effects.require_effect(fault, lab.cluster)
+    lab.internal.rollbacks.prepare(fault)
+    start = lab.now()
+    with live_line.waiting_for(f"the fault to take effect: {fault.name} {fault.subject}"):
+        injection = inject(fault, lab.internal.cluster_nodes, journal, note=lab.note)
+        entry = undos.enter_context(injection)
+    means = f" (by {entry.means})" if entry.means else ""
+    narrator.step(f"{entry.fault}{means}", "fault")
+    return _Injection(fault, entry, start)
+
+
+def _record(
+    lab: _BreakingLab,
+    injections: Sequence[_Injection],
+    role: str,
+    journal: Journal,
+    ended_at: float,
+) -> list[str]:
+    """Record when each fault was in place, and return the names of those undone.
+
+    A fault that is still in the journal has not been undone, and so has no end.
+    """
+    undone_names = []
+    for fault, entry, start in injections:
+        is_undone = not journal.has(entry)
+        healed_at = ended_at if is_undone else None
+        fault_effects.record_hits(fault, lab.cluster, lab.internal.services.watched)
+        lab.internal.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
+        if is_undone:
+            undone_names.append(fault.name)
+    return undone_names

@@ -1,0 +1,67 @@
+"""Protocols for the members of `Lab` that helpers need to read a cluster and wait for it.
+
+`Lab` imports its helper modules, so they cannot import `Lab` in turn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Protocol, TypeVar
+
+from kubedrill.cluster.kube.client import Kube, PodSnapshot
+from kubedrill.drill.judge.load import Excuse, HostLoad
+from kubedrill.drill.results.run import Requirement, Window
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult
+
+T = TypeVar("T")
+
+
+class InternalsView(Protocol):
+    """`LabInternals`, for the modules that it imports."""
+
+    facts: dict[str, str]
+
+    def expect_quietly(
+        self, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float
+    ) -> T: ...
+
+    def windows(self) -> list[Window]: ...
+
+    def host_load(self) -> HostLoad: ...
+
+    def excuse(self, moments: Sequence[Window]) -> Excuse | None: ...
+
+    def add_requirement(self, requirement: Requirement, moments: Sequence[Window] = ()) -> None: ...
+
+
+class Observer(Protocol):
+    """Reads the cluster of a drill, and waits for it."""
+
+    api: Kube
+    namespace: str
+    shared: bool
+
+    @property
+    def internal(self) -> InternalsView: ...
+
+    def kubectl(self, *arguments: str, check: bool = ...) -> Result:
+        """As `Lab.kubectl`."""
+
+    def pods(self, name: str) -> tuple[PodSnapshot, ...]:
+        """As `Lab.pods`."""
+
+    def read(self, read: Callable[[], T]) -> T:
+        """As `Lab.read`."""
+
+    def expect(
+        self,
+        what: str,
+        read: Callable[[], T],
+        check: Callable[[T], CheckResult],
+        *,
+        within: float,
+        predicted: float | None = ...,
+        every: float = ...,
+    ) -> T:
+        """As `Lab.expect`."""

@@ -1,0 +1,238 @@
+"""Check a drill's limits on downtime, failures and latency against the measured samples."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple, Protocol
+
+from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.judge import (
+    causes,
+    dns_outages,
+    failures,
+    limits,
+    recovery_limits,
+    requirements,
+)
+from kubedrill.drill.judge.dns_outages import DNS_PROBE
+from kubedrill.drill.judge.limits import RECOVERY_TIME, RequestLimit
+from kubedrill.drill.judge.measurement import from_stored
+from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS
+from kubedrill.drill.judge.quorum import Explanation
+from kubedrill.drill.judge.recoveries import Period
+from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample, Window
+from kubedrill.drill.run.observer import InternalsView
+from kubedrill.drill.run.sampling.monitor import Monitor
+from kubedrill.system.check_results import require_in_order
+
+# The probes that call `hello`.
+NODE_PORT_PROBE = "service"
+POD_SERVICE_PROBE = "pod-service"
+HELLO_PROBES = (NODE_PORT_PROBE, POD_SERVICE_PROBE)
+
+
+class UserLimit(NamedTuple):
+    """A limit from the flag `--within`. `kind` is what it limits, such as DOWNTIME."""
+
+    probe: str
+    kind: str
+    at_most: float
+
+
+class SampledRun(Protocol):
+    """The members of `Lab` that this module uses."""
+
+    cluster: Cluster
+    monitor: Monitor
+    now: Callable[[], float]
+    requirements: list[Requirement]
+
+    def has_probe(self, name: str) -> bool: ...
+
+    def figures(self, probe: str) -> ProbeFigures: ...
+
+    @property
+    def internal(self) -> InternalsView: ...
+
+
+class ProbeLimits:
+    """The limits on the requests of one run.
+
+    Args:
+        list_periods: returns the periods of the run's faults and undos so far.
+        never_had_pod: tells whether a probe's Service was found without any ready pod.
+    """
+
+    def __init__(
+        self,
+        lab: SampledRun,
+        list_periods: Callable[[], Sequence[Period]],
+        never_had_pod: Callable[[str], bool],
+    ) -> None:
+        self._never_had_pod = never_had_pod
+        self._lab = lab
+        self._list_periods = list_periods
+        # The user's limits. The runner checks those that are still here at the end of the run.
+        self.user_limits: list[UserLimit] = []
+        # The periods in which a setting of the cluster made requests to the API fail.
+        self.api_explanations: list[Explanation] = []
+        # Further periods whose failures the drill has traced to the cluster.
+        self.explanations_by_probe: dict[str, list[Explanation]] = {}
+        # How long the pods of `hello` keep serving after an eviction. Only drills that do nothing
+        # worse than evict these pods set it.
+        self.hello_linger_seconds = 0.0
+        # The nodes' grace period, if it was shortened for the drill.
+        self.short_grace: float | None = None
+
+    def pop_user_limit(self, probe: str, kind: str, default: float) -> float:
+        """Remove the user's limits of one kind on a probe, and return the strictest, or `default`.
+
+        The caller then has to require the limit itself.
+        """
+        popped_values = []
+        other_limits = []
+        for limit in self.user_limits:
+            limited_probe, limit_kind, at_most = limit
+            if limited_probe == probe and limit_kind == kind:
+                popped_values.append(at_most)
+            else:
+                other_limits.append(limit)
+        self.user_limits = other_limits
+        return min(popped_values, default=default)
+
+    def require(
+        self,
+        probe: str,
+        limit: RequestLimit,
+        when: str = "",
+        *,
+        in_a_row: int = 0,
+        counts_failures: bool = False,
+    ) -> float:
+        """Judge a probe against a limit, record the requirement, and return the measured value.
+
+        If the run does not have this probe, record nothing and return 0.
+
+        Args:
+            when: describes the limit's time window in the report.
+            in_a_row: the number of consecutive failed requests that prove an outage.
+            counts_failures: report a limit of 0 s as a number of failed requests.
+        """
+        lab = self._lab
+        require_in_order(limit.window)
+        if not lab.has_probe(probe):
+            return 0.0
+        figures = lab.figures(probe)
+        samples = lab.monitor.samples()
+        sampling = self._describe_sampling(probe, figures, samples, in_a_row)
+        requirement = requirements.judge_requests(limit, figures, samples[probe], sampling, when)
+        if counts_failures:
+            requirement = requirements.as_no_failure(requirement, sampling.probe.title, figures)
+        lab.internal.add_requirement(requirement)
+        return from_stored(requirement.found["measured"])
+
+    def _describe_sampling(
+        self,
+        probe: str,
+        figures: ProbeFigures,
+        samples: Mapping[str, Sequence[Sample]],
+        in_a_row: int,
+    ) -> limits.Sampling:
+        """Return the circumstances under which a probe was sampled, such as the host's load."""
+        lab = self._lab
+        load = lab.internal.host_load()
+        probe_info = lab.monitor.find_probe(probe)
+        # Even a limit of 0 s tolerates a pause of this length between two requests.
+        tolerated_pause = MAX_PAUSE_SECONDS * lab.cluster.slowdown
+        fault_starts = [start for start, _ in lab.internal.windows()]
+        return requirements.describe_sampling(
+            probe_info,
+            figures,
+            max_pause=tolerated_pause,
+            in_a_row=in_a_row,
+            shutdown_seconds=self.hello_linger_seconds if probe in HELLO_PROBES else 0,
+            first_fault=min(fault_starts, default=math.inf),
+            load=load,
+            explained=self._list_explanations(probe_info),
+            api_stalls=limits.list_api_stalls(samples, load),
+        )
+
+    def _list_explanations(self, probe: ProbeInfo) -> list[Explanation]:
+        """Return the times in which the state of the cluster made a probe's requests fail."""
+        lab = self._lab
+        explanations = []
+        if self._never_had_pod(probe.name):
+            # Missing pods explain the failures of the whole run.
+            explanations.append(Explanation(0, math.inf, causes.EVERY_POD))
+        history = lab.monitor.recorder.read()
+        outages = lab.figures(probe.name).windows
+        explanations += causes.explain(probe, outages, history)
+        if self._needs_names(probe):
+            explanations += dns_outages.explain(lab.figures(DNS_PROBE).windows, history)
+        explanations += self.explanations_by_probe.get(probe.name, [])
+        if failures.calls_api(probe):
+            explanations += self.api_explanations
+        return explanations
+
+    def _needs_names(self, probe: ProbeInfo) -> bool:
+        """Return whether a probe's requests depend on CoreDNS, whose lookups were sampled."""
+        monitor = self._lab.monitor
+        is_by_address = probe.name == POD_SERVICE_PROBE and bool(monitor.hello_address)
+        is_from_pod = probe.name in monitor.list_pod_probe_names()
+        is_by_name = is_from_pod and probe.kind in ("service", "dns") and not is_by_address
+        return is_by_name and DNS_PROBE in monitor.samples()
+
+    def preview_recovery(self, probe: str, at_most: float, *, of_undo: bool) -> limits.LimitResult:
+        """Judge a probe's recovery from the newest fault while sampling goes on. Record nothing.
+
+        With `of_undo`, judge the recovery from that fault's undo instead.
+        """
+        lab = self._lab
+        # Each fault adds two periods: one while it is in place, and one after its undo.
+        *_, fault_period, undo_period = self._list_periods()
+        period = undo_period if of_undo else fault_period
+        window = (period.start, min(period.end, lab.now()))
+        fault_in_place = None if of_undo else period.in_place
+        limit = RequestLimit(RECOVERY_TIME, at_most, window, fault_in_place)
+        sampling = limits.Sampling(
+            lab.monitor.find_probe(probe), lab.now(), load=lab.internal.host_load()
+        )
+        return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
+
+    def require_recovery(
+        self, probe: str, at_most: float, between: Window | None = None, when: str = ""
+    ) -> float:
+        """Require that a probe recovers within `at_most` seconds of each fault.
+
+        `between` selects the faults by time. Return the longest recovery, in seconds.
+        """
+        lab = self._lab
+        require_in_order(between)
+        if not lab.has_probe(probe):
+            return 0.0
+        end_of_sampling = lab.figures(probe).until or math.inf
+        samples = lab.monitor.samples()[probe]
+        # There is one limit for each fault. A last one, without a window, may cover the whole run.
+        planned_limits = recovery_limits.list_recovery_limits(
+            lab.monitor.find_probe(probe),
+            samples,
+            self._list_periods(),
+            at_most,
+            between,
+            end_of_sampling,
+        )
+        longest = 0.0
+        is_missed = False
+        for limit, description in planned_limits:
+            # Once a limit is missed, skip the one for the whole run: it would report the same
+            # outage again.
+            covers_whole_run = limit.window is None
+            if is_missed and covers_whole_run:
+                break
+            seconds = self.require(probe, limit, when or description)
+            longest = max(longest, seconds)
+            new_requirement = lab.requirements[-1]
+            if new_requirement.state == "not met":
+                is_missed = True
+        return longest

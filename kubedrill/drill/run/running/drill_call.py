@@ -1,0 +1,146 @@
+"""Call a drill's function, and turn whatever ends it into an `Ending`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from kubedrill.cluster.kube.components.static_manifest import SettingsClash
+from kubedrill.cluster.operate.membership.drain import DrainFailed
+from kubedrill.drill.faults import entering
+from kubedrill.drill.faults.errors import FaultRefused, HealFailed
+from kubedrill.drill.judge.findings.omissions import DrillClaim
+from kubedrill.drill.judge.limits import DOWNTIME
+from kubedrill.drill.judge.requirements import missed_expectation
+from kubedrill.drill.judge.verdict import (
+    Ending,
+    Inconclusive,
+    InterruptedWithResults,
+    Unmet,
+)
+from kubedrill.drill.run import Scenario, discovery, timeouts
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.output import mistakes
+from kubedrill.drill.run.probe_limits import UserLimit
+from kubedrill.drill.run.user_services import production_timers
+from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.system.check_results import VacuousCheck
+from kubedrill.system.errors import KubedrillError
+
+# An overload of the host within this many seconds before an error may have caused that error. Most
+# commands may take longer.
+_OVERLOAD_LOOKBACK = 30
+
+
+def call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
+    """Call a drill's function, and return how it ended."""
+    with entering.recording() as calls:
+        ending = _call_body(drill, lab, watching)
+    return _check_faults_began(drill, lab, calls, ending)
+
+
+def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
+    lab.internal.services.target = watching.target
+    lab.internal.accepted_omissions = watching.accepted
+    lab.probe_limits.user_limits = [
+        UserLimit(limit.probe_name, limit.kind or DOWNTIME, limit.seconds)
+        for limit in watching.parse_limits()
+    ]
+    lab.probe_limits.short_grace = production_timers.find_short_grace(drill, lab)
+    lab.internal.is_users_drill = discovery.is_users(drill)
+    try:
+        _claim_control_plane(drill, lab)
+        for service in watching.services:
+            lab.internal.services.add(service)
+        _reject_false_result(drill.body(lab))
+    except InterruptedWithResults:
+        return Ending(is_interrupted=True)
+    except (Unmet, DrainFailed) as error:
+        return _end_with_failure(lab, error)
+    except Inconclusive as error:
+        return _end_inconclusively(lab, error) if error.cause == "busy" else Ending.of(error)
+    except VacuousCheck as error:
+        # A `VacuousCheck` is a mistake in the drill's code.
+        return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
+    except (FaultRefused, SettingsClash) as error:
+        return _end_inconclusively(lab, Inconclusive(f"refused: {error}"))
+    except HealFailed as error:
+        # The undo failed while Ctrl-C was being handled. The interruption must still end the
+        # program.
+        if isinstance(error.during, KeyboardInterrupt):
+            lab.say(f"the heal failed: {error}")
+            raise error.during from error
+        first_error = _find_error_before_undos(error)
+        if isinstance(first_error, Unmet | DrainFailed):
+            _end_with_failure(lab, first_error)
+        ending = _end_inconclusively(lab, Inconclusive(f"the heal failed: {error}"))
+        return replace(ending, late=error.late)
+    except KubedrillError as error:
+        excuse = (
+            lab.internal.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
+        )
+        return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
+    return Ending()
+
+
+def _claim_control_plane(drill: Scenario, lab: Lab) -> None:
+    """Record that a drill restarts or stops API servers. End it if production cannot bear that."""
+    if drill.endpoint or not drill.reuse:
+        lab.internal.claims.add(DrillClaim.CONTROL_PLANE)
+    for omission in lab.internal.omissions:
+        is_open = omission.name not in lab.internal.accepted_omissions
+        if drill.endpoint and omission.kind == "load-balancer" and is_open:
+            raise Inconclusive(omission.text)
+
+
+def _check_faults_began(
+    drill: Scenario, lab: Lab, calls: Sequence[entering.FaultCall], ending: Ending
+) -> Ending:
+    """Return the drill's ending; an inconclusive one if `lab.fault` was called without `with`."""
+    unentered_calls = [call for call in calls if not call.entered]
+    if unentered_calls and not ending.untrustworthy:
+        first = unentered_calls[0]
+        mistake = f"{first.function}(...) breaks nothing; put `with` before it"
+        return Ending.of(Inconclusive(f"{first.file}, line {first.line}: {mistake}"))
+    if not calls and not ending.error and discovery.is_users(drill):
+        lab.note("this drill has injected no fault")
+    return ending
+
+
+def _end_with_failure(lab: Lab, error: Unmet | DrainFailed) -> Ending:
+    """Record the error as a missed requirement, unless it is a drain that a busy host delayed."""
+    if isinstance(error, DrainFailed) and not error.is_hopeless:
+        excuse = lab.internal.excuse([_recent_window(lab)])
+        if excuse:
+            return _end_inconclusively(lab, Inconclusive(error.what, excuse))
+    # The event log has told the error already.
+    lab.requirements.append(missed_expectation(str(error)))
+    return Ending(str(error))
+
+
+def _find_error_before_undos(error: BaseException | None) -> BaseException | None:
+    """Return the error that ended a block, however many undos have failed after it."""
+    while isinstance(error, HealFailed):
+        error = error.during
+    return error
+
+
+def _end_inconclusively(lab: Lab, error: Inconclusive) -> Ending:
+    """Return the ending of a drill that could not go on, for a reason outside its test.
+
+    If sampling had already ended, all results stay valid. Otherwise those from samples do not.
+    """
+    return replace(Ending.of(error), spoils="nothing" if lab.internal.has_verified else "samples")
+
+
+def _recent_window(lab: Lab) -> tuple[float, float]:
+    return max(0.0, lab.now() - _OVERLOAD_LOOKBACK), lab.now()
+
+
+def _reject_false_result(result: object) -> None:
+    """Raise if a drill returns False or (False, why), as if it were a check."""
+    truth_value = result[0] if isinstance(result, tuple) and result else result
+    if truth_value is False:
+        raise Inconclusive(
+            f"the drill returned {result}, which judges nothing; give that to lab.require"
+        )

@@ -1,0 +1,178 @@
+"""Turn what a lab has collected into a judged `Run`, and save it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Protocol
+
+from kubedrill.cluster.host import cpu
+from kubedrill.cluster.host.clock import RunClock
+from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.verdict import (
+    Ending,
+    RunDoubt,
+    judge,
+    void_doubted,
+)
+from kubedrill.drill.results import history, observed, run_files
+from kubedrill.drill.results.run import (
+    ClusterEvent,
+    DrillRecord,
+    EndpointRecord,
+    Run,
+    RunSoftware,
+    Sample,
+)
+from kubedrill.drill.run import Scenario, rejudge
+from kubedrill.drill.run.caretaker import Caretaker
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.output.narrator import Narrator
+from kubedrill.drill.run.safeguards import probe_traces
+from kubedrill.drill.run.sampling import docker_cores
+from kubedrill.system import live_line, paths, version
+from kubedrill.system.errors import TimedOut
+
+# The drills' own probes whose requests go to a Service.
+_SERVICE_PROBES = ("service", "address", "pod-service", "pod-dns", "pod-api")
+
+
+class PageWriter(Protocol):
+    """Writes the pages of a run. The package `report` is one."""
+
+    def write(
+        self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path, /
+    ) -> object: ...
+
+
+def build(
+    drill: Scenario,
+    caretaker: Caretaker,
+    lab: Lab,
+    narrator: Narrator,
+    clock: RunClock,
+    ending: Ending,
+    doubts: Sequence[RunDoubt],
+) -> Run:
+    """Judge a drill that has ended, and collect all that its report holds."""
+    cluster = caretaker.cluster
+    monitor = lab.monitor
+    judgement = judge(ending, lab.requirements, doubts)
+    requirements = lab.requirements
+    # Mark the failures that rest on a doubt as undecided, so the verdict names only certain ones.
+    if judgement.verdict == "failed":
+        requirements = void_doubted(ending, requirements, doubts)
+        reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
+        for reason in reasons:
+            lab.note(f"also: {reason}")
+    is_users = lab.internal.is_users_drill
+    events = _read_events(lab, clock)
+    if events is not None:  # the API responds
+        caretaker.register_secrets(lab)
+    return Run(
+        drill=drill.name,
+        title=drill.title,
+        verdict=judgement.verdict,
+        bare_reason=judgement.reason,
+        started=datetime.fromtimestamp(clock.started, UTC).isoformat(timespec="seconds"),
+        duration=round(lab.now(), 1),
+        cluster=caretaker.settings(),
+        kubernetes=cluster.spec.version(),
+        machine=docker_cores.describe_machine(cluster),
+        phases=tuple(narrator.phases),
+        steps=tuple(narrator.steps),
+        faults=tuple(lab.internal.spans),
+        events=events or (),
+        lanes=tuple(monitor.list_probes()) if monitor.names() else (),
+        figures=tuple(map(lab.figures, monitor.samples())),
+        requirements=tuple(requirements),
+        ended=ending.error,
+        targets=lab.internal.targets,
+        facts=lab.internal.facts,
+        cause=judgement.cause,
+        overload=judgement.overload,
+        lanes_in_reason=judgement.probes,
+        remarks=tuple(lab.internal.notes),
+        by_requirements=judgement.by_requirements,
+        background=tuple(lab.internal.background),
+        software=RunSoftware(
+            parts=cluster.parts, version=version.describe(), plugin=caretaker.plugin
+        ),
+        recorded=DrillRecord(
+            summary=lab.summary,
+            readings=tuple(lab.internal.readings),
+            tasks=tuple(lab.internal.tasks),
+            expectations=tuple(lab.internal.expectations) if is_users else (),
+            is_users=is_users,
+            placement=lab.internal.services.watched.placement,
+            omissions=tuple(
+                replace(item, exemption=omissions.explain_exemption(item, lab.internal.claims))
+                for item in dict.fromkeys(lab.internal.omissions)
+            ),
+        ),
+        endpoint=EndpointRecord(
+            name=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
+            holders=tuple(lab.endpoint.holders),
+            failovers=tuple(lab.endpoint.failovers),
+        ),
+    )
+
+
+def save(
+    caretaker: Caretaker,
+    lab: Lab,
+    pages: PageWriter,
+    directory: Path,
+    cpu_usage: cpu.TimeAndLoad,
+    final_run: Run,
+) -> None:
+    """Save a run with its report and its line of history.
+
+    If it has not passed, save the cluster's logs, too.
+    """
+    monitor = lab.monitor
+    if final_run.verdict != "passed":
+        caretaker.keep_logs(directory / "logs")
+        probe_traces.remove(directory / "logs")
+    rejudge.save_load(lab.internal.host_load(), directory)
+    observed.save(monitor.recorder.read(), directory)
+    # After an error, the drill is inconclusive. So no file may have a verdict unless all have.
+    with paths.staging(directory, {run_files.FILE: run_files.render(final_run)}):
+        pages.write(final_run, monitor.samples(), directory)
+    try:
+        caretaker.record(final_run, cpu_usage)
+    except OSError as error:  # the verdict is saved, and stands
+        caretaker.console.say(f"this run is missing from the trends: {history.file()}: {error}")
+
+
+def note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
+    """Note that the limits on Services were chosen for kube-proxy, if a plugin may route them."""
+    limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
+    if plugin and not limited_probes.isdisjoint(_SERVICE_PROBES):
+        role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
+        lab.note(
+            f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them"
+        )
+
+
+def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...] | None:
+    """Return the cluster's events since the run began, oldest first; None without the API."""
+    try:
+        # A kept connection may lead to a node that no longer holds the API's address.
+        with live_line.waiting_for("the cluster's events"):
+            cluster_events = lab.read(
+                lab.api.events, within=0 if lab.internal.is_judged_broken else 6
+            )
+    except TimedOut:
+        return None
+    events = []
+    for event in cluster_events:
+        run_time = clock.convert_wall_time(event.at)
+        # Keep events from up to a second before the start: their timestamps are whole seconds.
+        if run_time >= -1:
+            events.append(
+                ClusterEvent(round(run_time, 1), event.subject, event.reason, event.message)
+            )
+    return tuple(sorted(events, key=lambda event: event.time))

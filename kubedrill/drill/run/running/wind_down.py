@@ -1,0 +1,180 @@
+"""Bring a cluster to rest after a drill, and collect the reasons to doubt the run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from kubedrill.cluster.twin.running import shape
+from kubedrill.drill.faults.injection import heal
+from kubedrill.drill.faults.undo import whole_cluster
+from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.verdict import (
+    Ending,
+    Inconclusive,
+    RunDoubt,
+)
+from kubedrill.drill.run.caretaker import Caretaker
+from kubedrill.drill.run.checks import firewall_check
+from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.sampling import probe_pod
+from kubedrill.drill.run.user_services import default_limits, production_timers
+from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.system import live_line
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
+
+
+def finish(
+    ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching
+) -> tuple[Ending, list[RunDoubt]]:
+    """End the sampling, undo the faults that are left, and wait for a healthy cluster.
+
+    Returns:
+        The ending, with an excuse if a busy host explains a late recovery; and the reasons to doubt
+        the run.
+    """
+    monitor = lab.monitor
+    monitor.stop()
+    stopped_at = lab.now()
+    with live_line.waiting_for("the cluster to be healthy again"):
+        undo_errors = _undo_leftovers(lab, caretaker.console)
+        health_problems = [] if lab.internal.is_judged_broken else caretaker.unhealthy(lab)
+    for loss in lab.internal.rollbacks.describe_losses():
+        lab.note(loss)
+    # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
+    has_had_its_try = lab.internal.is_judged_broken and lab.internal.has_verified
+    if not has_had_its_try:
+        monitor.complete(tries_once=lab.internal.is_judged_broken)
+
+    # Missing samples are no further doubt if the drill ended inconclusively before sampling began.
+    has_sampled = bool(monitor.names())
+    expects_samples = (
+        has_sampled or not ending.untrustworthy
+    ) and not lab.internal.is_judged_broken
+    doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
+    doubts += map(RunDoubt, lab.doubts)
+    # These came after all measurements, so they cannot explain a failure.
+    doubts += map(RunDoubt.of_pass, [*undo_errors, *health_problems])
+    # Nothing was sampled, and the drill's error is the reason.
+    if doubts and ending.error and not has_sampled:
+        doubts.append(RunDoubt.of_pass(ending.error))
+    has_undo_timed_out = ending.late
+    if has_undo_timed_out and not undo_errors and not health_problems:
+        ending = _excuse_late_undo(ending, lab, stopped_at)
+    elif health_problems and not undo_errors and not ending.error:
+        ending = _excuse_late_recovery(ending, lab, stopped_at, doubts)
+    unused_flags = _check_user_flags(
+        lab, watching, expects_samples=expects_samples, has_finished=not ending.error
+    )
+    doubts += map(RunDoubt.of_pass, unused_flags)
+    doubts += firewall_check.list_doubts(lab)
+    _judge_omissions(lab, has_finished=not ending.error)
+    return ending, doubts
+
+
+def abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
+    """Undo the faults of a run that gets no report, and remove its objects."""
+    console = caretaker.console
+    if isinstance(error, KeyboardInterrupt):
+        console.say("interrupted: undoing faults, and removing the drill's objects")
+    lab.monitor.stop()
+    _undo_leftovers(lab, console)
+    for loss in lab.internal.rollbacks.describe_losses():
+        console.say(loss)
+    caretaker.clear(lab)
+
+
+def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
+    """Undo the faults that are still in place. Return the error, if that fails.
+
+    Their first undo has failed, or was left out on purpose.
+    """
+    name = lab.cluster.spec.name
+    journal = Journal.of(name)
+    try:
+        if not journal.is_empty():
+            undo_cluster = whole_cluster.cluster_undo(name, console)
+            for line in heal(lab.internal.cluster_nodes, journal, console.say, undo_cluster):
+                console.say(line)
+    except KubedrillError as error:
+        return [f"not all faults could be undone: {error.what}"]
+    return []
+
+
+def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
+    """Return why the samples of a run cannot be trusted."""
+    if lab.internal.is_judged_broken:
+        return []
+    with live_line.waiting_for("the API, to look at the probe's pod"):
+        pod_problems = probe_pod.list_doubts(lab)
+    doubts = [
+        RunDoubt(reason, frozenset(lab.monitor.list_pod_probe_names())) for reason in pod_problems
+    ]
+    if expects_samples:
+        for reason in lab.monitor.doubts():
+            doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
+    return doubts
+
+
+def _excuse_late_undo(ending: Ending, lab: Lab, stopped_at: float) -> Ending:
+    """Excuse an undo that timed out and worked at its retry, if the host was overloaded."""
+    delays = []
+    if lab.internal.spans:
+        fault_start, _ = lab.internal.span()
+        delays.append((fault_start, stopped_at))
+    excuse = lab.internal.excuse(delays)
+    if not excuse:
+        return ending
+    late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
+    return replace(Ending.of(late_undo), spoils=ending.spoils)
+
+
+def _excuse_late_recovery(
+    ending: Ending, lab: Lab, stopped_at: float, doubts: Sequence[RunDoubt]
+) -> Ending:
+    """Excuse a cluster that is still unhealthy, if the host was overloaded: it may only be slow."""
+    excuse = lab.internal.excuse([(stopped_at, lab.now())])
+    if not excuse:
+        return ending
+    late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
+    return replace(Ending.of(late_recovery), spoils="nothing")
+
+
+def _judge_omissions(lab: Lab, *, has_finished: bool) -> None:
+    for requirement in omissions.list_requirements(lab.internal.omissions, lab.internal.claims):
+        lab.internal.add_requirement(requirement)
+    if has_finished:
+        # `--setting` implies the names of the twin's shape, whether they are needed or not.
+        names = [name for name in lab.internal.accepted_omissions if name not in shape.NAMES]
+        for note in omissions.describe_unused(names, lab.requirements):
+            lab.note(note)
+
+
+def _check_user_flags(
+    lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool
+) -> list[str]:
+    """Check the user's limits from `--within`, or else the default ones.
+
+    Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
+    """
+    lab.internal.services.add_final_notes()
+    doubts = []
+    if watching.target and has_finished and not lab.internal.services.watched.was_asked_for_target:
+        doubts.append(
+            f"--target {watching.target} was not used: this drill does not choose a worker"
+        )
+    for probe, kind, at_most in lab.probe_limits.user_limits:
+        if probe in lab.monitor.samples():
+            lab.internal.services.require_limit(probe, at_most, kind)
+        elif expects_samples:
+            doubts.append(f"--within {probe} was not checked: this drill has no probe pod")
+    checked = [
+        limit for limit in lab.probe_limits.user_limits if limit.probe in lab.monitor.samples()
+    ]
+    if lab.probe_limits.short_grace and not lab.internal.services.has_table:
+        production_timers.check(lab, checked, lab.probe_limits.short_grace)
+    if lab.internal.has_verified and lab.internal.has_default_limits:
+        default_limits.require(lab)
+    return doubts

@@ -1,0 +1,74 @@
+"""Nodes on which a learner runs kubeadm: `up --bare` creates them,
+and no other task removes them.
+"""
+
+from __future__ import annotations
+
+import cluster_world
+import pytest
+from cluster_world import World
+
+from kubedrill.cli.commands import operations
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.health import status
+from kubedrill.system.errors import KubedrillError, NotFound
+
+world = cluster_world.world  # a fixture
+THREE = ClusterSpec(control_planes=3, workers=1)
+
+
+def test_nodes_without_kubernetes(world: World) -> None:
+    found = world.up(THREE, bare=True)
+    assert len(found.nodes) == 5
+    ran = {line.split()[0] for _, _, line in world.happened("run")}
+    assert "kubeadm" not in ran
+    assert world.contexts() == []
+    assert found.unfinished == {"install": "by hand"}
+
+
+@pytest.mark.parametrize("again", [{}, {"bare": True}])
+def test_up_leaves_the_learners_work_alone(world: World, again: dict[str, bool]) -> None:
+    world.up(THREE, bare=True)
+    world.mended()
+    with pytest.raises(KubedrillError, match="unfinished installation by hand") as caught:
+        world.up(THREE, **again)
+    assert caught.value.todo == ("continue: kubedrill course --check",)
+    assert world.provider.events == []
+
+
+def test_a_cluster_that_exists_is_not_replaced(world: World) -> None:
+    world.up()
+    world.mended()
+    with pytest.raises(KubedrillError, match="already exists"):
+        world.up(bare=True)
+    assert world.provider.events == []
+
+
+def test_a_failure_leaves_nothing(world: World) -> None:
+    world.breaks("sh -c set -e")
+    with pytest.raises(KubedrillError):
+        world.up(bare=True)
+    assert world.provider.clusters() == []
+
+
+def test_status_says_what_it_is(world: World) -> None:
+    there = world.up(bare=True)
+    seen = status.cluster_status(there)
+    assert not seen.healthy
+    assert "unfinished installation by hand (continue: kubedrill course --check" in seen.kubernetes
+    with pytest.raises(NotFound) as caught:
+        there.admin_conf()
+    assert caught.value.todo == ("run: kubedrill course --check",)
+
+
+def test_nodes_stop_and_start(
+    world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
+    world.up(bare=True)
+    for off, on in ((operations.stop, operations.start), (operations.pause, operations.resume)):
+        off(world.console, "lab")
+        on(world.console, "lab")
+        assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
+        assert "unfinished installation by hand" in capsys.readouterr().out.splitlines()[-1]

@@ -1,0 +1,22 @@
+"""The words beside a row of the timeline say only what its probe has seen."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from rehearsed import requests
+
+from kubedrill.drill.judge import outages
+from kubedrill.drill.report.timeline import timeline
+from kubedrill.drill.results.run import ProbeInfo, Run
+
+DNS = ProbeInfo("pod-dns", "DNS from inside a pod", 0.1, "dns", "new")
+
+
+@pytest.mark.parametrize(("blind", "is_said"), [(0, True), (8, False)])
+def test_a_blind_probe_is_not_said_to_be_never_down(blind: int, *, is_said: bool) -> None:
+    samples = [sample for sample in requests() if not 20 <= sample.start < 20 + blind]
+    figures = outages.compute_figures(DNS, samples, [], 60)
+    run = Run("drain", "", "passed", "", "", 60, {}, "", "", lanes=(DNS,), figures=(figures,))
+    assert ("never down" in json.dumps(timeline(run, {DNS.name: samples}), default=vars)) == is_said

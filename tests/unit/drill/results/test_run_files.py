@@ -1,0 +1,148 @@
+"""report.json holds all of a run, and a file that is no report is refused in one way."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import fields, is_dataclass, replace
+from pathlib import Path
+
+import pytest
+
+from kubedrill.cluster.config.parts import NodePart
+from kubedrill.drill.results import run_files
+from kubedrill.drill.results.run import (
+    AddressHolder,
+    Cell,
+    ClusterEvent,
+    DrillFigure,
+    DrillRecord,
+    EndpointRecord,
+    Expectation,
+    Failover,
+    FaultSpan,
+    Phase,
+    ProbeFigures,
+    ProbeInfo,
+    RehearsalRecord,
+    Requirement,
+    Run,
+    RunInvocation,
+    RunOmission,
+    RunSoftware,
+    Step,
+)
+
+BARE = Run("drain", "Drain", "passed", "all met", "2026-01-01", 9.5, {"workers": 2}, "v1.34", "pc")
+LIMIT = Requirement("never down", "2 s", False, {"lane": "api"})
+FULL = replace(
+    BARE,
+    phases=(Phase("fault", 1, 2),),
+    steps=(Step(1, "fault", "killed"),),
+    faults=(FaultSpan("kill", "worker-1", "runs the pod", 1, 2),),
+    events=(ClusterEvent(1, "worker-1", "NotReady", "gone"),),
+    lanes=(ProbeInfo("api", "API", 0.1, "read", "new"),),
+    figures=(ProbeFigures("api", 9, 1, 0, 2, 2, ((1, 3),)),),
+    requirements=(LIMIT,),
+    ended="an error",
+    targets={"worker-1": "runs the pod"},
+    facts={"runbook": "patch.yml"},
+    cause="busy",
+    overload="others",
+    lanes_in_reason=("api",),
+    by_requirements=True,
+    remarks=("a remark",),
+    failed_requests="3 failed",
+    background=("an explanation",),
+    recorded=DrillRecord(
+        "a summary",
+        (DrillFigure("kill", "restarts", 2),),
+        {"web": {"worker-1": 2}},
+        (Phase("Reboot", 1, 2),),
+        (RunOmission("edit", "sysctl", "is missing"),),
+        (Expectation("it is back", 10, 2.5),),
+        is_users=True,
+    ),
+    endpoint=EndpointRecord(
+        "kube-vip", (AddressHolder("worker-1", 0, 1),), (Failover("Kill", "then", (1.5,)),)
+    ),
+    rehearsal=RehearsalRecord(
+        (Cell("web", "drain", "failed"),),
+        (Cell("web", "drain", "ok"),),
+        True,
+        {"zone-failure": "there is one zone"},
+        {"etcd-restore": (LIMIT,)},
+        ("db.example:5432",),
+    ),
+    software=RunSoftware("1.0", (NodePart("runc", "1.2", "official"),), "cilium"),
+    invocation=RunInvocation("kubedrill scenario drain", ("--name", "lab"), "1-drain", True),
+)
+
+
+def list_empty_fields(record: object) -> list[str]:
+    assert is_dataclass(record)
+    empty = []
+    for field in fields(record):
+        value = getattr(record, field.name)
+        if is_dataclass(value):
+            empty += list_empty_fields(value)
+        elif not value:
+            empty.append(field.name)
+    return empty
+
+
+def test_every_field_of_a_run_is_stored(tmp_path: Path) -> None:
+    assert list_empty_fields(FULL) == []
+    run_files.save(FULL, tmp_path)
+    assert run_files.load(tmp_path) == FULL
+
+
+def test_a_report_has_flat_keys_and_its_reason_ends_with_the_notes(tmp_path: Path) -> None:
+    report = json.loads(run_files.save(FULL, tmp_path).read_text())
+    assert report["reason"] == "all met; a remark; 3 failed"
+    assert (report["bare_reason"], report["notes"]) == ("all met", ["a remark", "3 failed"])
+    assert (report["endpoint"], report["summary"]) == ("kube-vip", "a summary")
+    assert [cell["state"] for cell in report["cells"]] == ["failed"]
+
+
+def test_a_plain_drill_has_no_keys_of_other_kinds_of_runs(tmp_path: Path) -> None:
+    report = json.loads(run_files.save(BARE, tmp_path).read_text())
+    assert not report.keys() & {"cells", "by_cells", "endpoint", "tasks", "command"}
+    assert (report["reason"], report["bare_reason"], report["notes"]) == ("all met", "", [])
+    assert run_files.load(tmp_path) == BARE
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["null", "3", '"text"', "[]", "{}", '{"schema": 1}', pytest.param("[" * 100_000, id="deep")],
+)
+def test_other_json_is_no_report(text: str, tmp_path: Path) -> None:
+    (tmp_path / "report.json").write_text(text)
+    with pytest.raises(ValueError, match=r"report\.json is (no|damaged)"):
+        run_files.load(tmp_path)
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        {"started": None},
+        {"cluster": []},
+        {"requirements": [None]},
+        {"requirements": [{}]},
+        {"cells": [3]},
+        {"phases": 3},
+        {"parts": [{}]},
+        {"unknown": 1},
+    ],
+    ids=str,
+)
+def test_a_damaged_report_is_no_report(damage: dict[str, object], tmp_path: Path) -> None:
+    file = run_files.save(FULL, tmp_path)
+    file.write_text(json.dumps(json.loads(file.read_text()) | damage))
+    with pytest.raises(ValueError, match=r"report\.json is no report"):
+        run_files.load(tmp_path)
+
+
+def test_other_json_is_no_sample(tmp_path: Path) -> None:
+    run_files.write_samples([], tmp_path, "api").write_text("null\n")
+    with pytest.raises(ValueError, match="no sample"):
+        run_files.read_samples(tmp_path, "api")

@@ -1,0 +1,20 @@
+"""Fields of a component's configuration, as each version tells them."""
+
+from __future__ import annotations
+
+import pytest
+
+from kubedrill.learn.inspect import explain, parse
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        {"featureGates": {"A": True}, "ipvs": {"strictARP": False}},
+        {"FeatureGates": {"A": True}, "IPVS": {"StrictARP": False}},
+    ],
+)
+def test_fields_are_found_as_go_names_them_too(content: dict[str, object]) -> None:
+    assert explain.value(content, "featureGates") == '{"A": true}'
+    assert explain.value(content, "ipvs.strictARP") == "false"
+    assert parse.gates_set((), content) == {"A": "featureGates of its configuration"}

@@ -1,0 +1,47 @@
+"""Which drills take a runbook, and the cluster that they get for it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from kubedrill.drill.run import discovery
+from kubedrill.production.runbook import runbook_drills
+from kubedrill.production.runbook.runbook import EXAMPLE
+
+DRILLS = {drill.name: drill for drill in discovery.drills(discovery.built_in_directory())}
+UPGRADE = replace(EXAMPLE, upgrade_to="1.34.3")
+
+
+def test_a_drill_has_no_undo_only_once_it_has_a_runbook() -> None:
+    takers = [name for name, drill in DRILLS.items() if runbook_drills.takes_runbook(drill)]
+    assert sorted(takers) == ["etcd-disaster", "maintenance"]
+    assert not DRILLS["etcd-disaster"].runbook
+    assert runbook_drills.with_runbook(DRILLS["etcd-disaster"], EXAMPLE).runbook
+
+
+@pytest.mark.parametrize(
+    ("settings", "flags", "needs"),
+    [
+        ({}, {}, {"controlPlanes": 3, "kubernetes": "1.33"}),
+        ({"controlPlanes": 1, "kubernetes": "~1.34.1"}, {}, {"controlPlanes": 1}),
+        ({"controlPlanes": 1}, {"has_endpoint": True, "is_new": False}, {"controlPlanes": 3}),
+    ],
+)
+def test_the_cluster_of_an_upgrade(
+    settings: dict[str, object], flags: dict[str, bool], needs: dict[str, object]
+) -> None:
+    flags = {"is_new": True, "has_endpoint": False} | flags
+    assert runbook_drills.choose_cluster(
+        DRILLS["maintenance"], UPGRADE, settings, **flags
+    ).needs == {
+        "workers": 2,
+        **needs,
+    }
+
+
+def test_the_title_names_no_fault_that_a_runbook_replaces() -> None:
+    assert "Destroy" not in runbook_drills.with_runbook(DRILLS["etcd-disaster"], EXAMPLE).title
+    maintenance = DRILLS["maintenance"]
+    assert runbook_drills.with_runbook(maintenance, EXAMPLE).title == maintenance.title
