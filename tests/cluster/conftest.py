@@ -74,7 +74,7 @@ def lab(
         return
     asked = spec_loader.load(None, {**request.module.SPEC, "name": f"test-{os.getpid()}"})
     try:
-        yield up.up(place, asked, console)
+        yield up.up(place, asked, console).cluster
     finally:
         down.down(place.provider, asked.name, console)
 

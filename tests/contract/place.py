@@ -146,7 +146,7 @@ def vagrant() -> tuple[Provider, str]:
 def pods() -> tuple[Provider, str]:
     """Pods of a cluster of containers, which stays for the whole run of the tests."""
     place = cluster.local_platform(Console())
-    host = up(place, ClusterSpec(name=HOST, workers=1), Console(), merge=False)
+    host = up(place, ClusterSpec(name=HOST, workers=1), Console(), merge=False).cluster
     built = build.ensure(place.docker, host.spec.kubernetes, place.missing, lambda _: None)
     image = pod_image.ensure(place.docker, built, components.go_version(), lambda _: None)
     load.load(place.docker, image, host.nodes)

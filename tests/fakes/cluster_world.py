@@ -16,6 +16,7 @@ from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.kube.environment import Environment
 from kubedrill.cluster.operate import cluster, up
 from kubedrill.cluster.operate.cluster import Platform
+from kubedrill.drill.results import history
 from kubedrill.system.shell import Result
 from kubedrill.system.terminal.console import Console
 
@@ -40,7 +41,10 @@ class World:
         return self.api
 
     def up(self, spec: ClusterSpec | None = None, **settings: Any) -> cluster.Cluster:
-        return up.up(self.lab, spec or ClusterSpec(), self.console, **settings)
+        """Do what each caller of `up` does."""
+        result = up.up(self.lab, spec or ClusterSpec(), self.console, **settings)
+        history.append_timings(result.timings)
+        return result.cluster
 
     def breaks(self, beginning: str, node_name: str = "") -> None:
         """Let a command fail from now on, so slowly that a wait for its success runs out."""

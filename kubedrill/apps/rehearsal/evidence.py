@@ -17,11 +17,11 @@ from pydantic import TypeAdapter
 
 from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.rehearsal.event_kinds import EventKind
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.cluster.host.cpu import CpuTime
 from kubedrill.drill.judge.load import HostLoad, LoadLog
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.results import old_rehearsals, run_files
-from kubedrill.drill.results.blocked import BlockedTarget
 from kubedrill.drill.results.run import Cause, Cell, Requirement, Verdict
 from kubedrill.system import formats, paths
 

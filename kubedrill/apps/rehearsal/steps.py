@@ -22,10 +22,9 @@ from kubedrill.apps.rehearsal.plan.settings import Settings
 from kubedrill.apps.rehearsal.play import player
 from kubedrill.apps.rehearsal.report import result_files
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.words import notes
-from kubedrill.drill.results import blocked
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system import dry_run
@@ -127,9 +126,9 @@ def _omit_release(result: RehearsalResult) -> RunOmission:
     """
     name = new_version.RELEASE_OMISSION
     reason = result.run.bare_reason
-    blocked_targets = result.evidence.blocked
-    if blocked_targets:
-        return RunOmission("untested", name, f"{reason}; {blocked.describe(blocked_targets)}")
+    targets = result.evidence.blocked
+    if targets:
+        return RunOmission("untested", name, f"{reason}; {blocked_targets.describe(targets)}")
     return RunOmission("old-version" if result.old_version_crashed else "untested", name, reason)
 
 

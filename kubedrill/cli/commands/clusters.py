@@ -73,7 +73,7 @@ def up(
     if not config and like is None:
         requested_spec = _with_stored_settings(platform.provider, requested_spec)
     fault_journals.require_no_lab(requested_spec.name)
-    new_cluster = bring_up(
+    result = bring_up(
         platform,
         requested_spec,
         console,
@@ -84,9 +84,12 @@ def up(
         manifests=manifests,
     )
     if bare:
-        _hand_over_bare_nodes(console, new_cluster)
-    else:
-        _print_how_to_use(console, new_cluster)
+        _hand_over_bare_nodes(console, result.cluster)
+        return
+    from kubedrill.drill.results import history
+
+    history.append_timings(result.timings)
+    _print_how_to_use(console, result.cluster)
 
 
 def _require_compatible_flags(

@@ -96,7 +96,10 @@ def prepare_cluster(
     platform = cluster.local_platform(console)
     platform.provider.check()
     if name not in platform.provider.clusters():
-        up.up(platform, practice.build_cluster_spec(first_lab, name), console)
+        from kubedrill.drill.results import history
+
+        result = up.up(platform, practice.build_cluster_spec(first_lab, name), console)
+        history.append_timings(result.timings)
         kubectl.link_into_virtualenv()
     with lock_cluster(console, name) as (_, lab_cluster):
         _require_no_exam(name)

@@ -5,5 +5,5 @@ rules do not depend on those files: they admit the cluster's own addresses, and 
 opens. This prevents accidents. A program with root in a node can remove the rules.
 
 `rules.py` says what passes, `service.py` runs the rules in a node, and `blocked.py` reads what they
-have stopped. `gaps.py` knows the clusters in which they would not hold.
+have stopped, as `blocked_targets.py`. `gaps.py` knows the clusters in which they would not hold.
 """

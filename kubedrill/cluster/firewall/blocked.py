@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.cluster.firewall.rules import Purpose
 from kubedrill.cluster.firewall.service import HOME
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.drill.results.blocked import BlockedTarget
 from kubedrill.system import parallel
 
 # keep.sh notices an attempt at most so many seconds after it.

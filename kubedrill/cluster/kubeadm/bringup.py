@@ -17,6 +17,7 @@ from kubedrill.cluster.kube.client import Kube
 from kubedrill.cluster.kube.environment import REAL, Environment
 from kubedrill.cluster.kubeadm import bare_nodes, init_phases, kubeadm_config, node_specs
 from kubedrill.cluster.kubeadm.context import KUBEADM_SECONDS, BringUpContext
+from kubedrill.cluster.kubeadm.kubeadm import run_kubeadm
 from kubedrill.cluster.kubeadm.node_specs import BALANCER, NodeImages
 from kubedrill.cluster.kubeadm.repair import deleted_nodes, losses
 from kubedrill.cluster.kubeadm.steps import (
@@ -458,9 +459,10 @@ class BringUp:
         await_dns_nodes(context, state.api, keys)
         with context.step("CoreDNS"), parallel.ThreadPool() as pool:
             phase = pool.start(
-                context.run_kubeadm,
+                run_kubeadm,
                 leader,
                 init_phases.install_coredns(),
+                timeout=context.kubeadm_timeout,
                 name="kubeadm-init",
                 part="-coredns",
             )

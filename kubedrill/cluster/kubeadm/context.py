@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
@@ -13,7 +13,6 @@ from kubedrill.cluster.kube import network
 from kubedrill.cluster.kube.client import Kube
 from kubedrill.cluster.kube.environment import REAL, Environment
 from kubedrill.cluster.kubeadm import kubeadm_config
-from kubedrill.cluster.kubeadm.kubeadm import run_kubeadm
 from kubedrill.cluster.nodes import speed
 from kubedrill.cluster.nodes.base import File, Node, Provider
 from kubedrill.system import live_line
@@ -52,25 +51,10 @@ class BringUpContext:
     reset: Collection[str] = ()
     environment: Environment = REAL
 
-    def run_kubeadm(
-        self,
-        node: Node,
-        argv: list[str],
-        name: str = "",
-        part: str = "",
-        files_on_success: Sequence[File] = (),
-        unwritten_logs: list[File] | None = None,
-    ) -> None:
-        """Call `kubeadm.run_kubeadm` with the time limit for these nodes."""
-        run_kubeadm(
-            node,
-            argv,
-            timeout=self.stretch_timeout(KUBEADM_SECONDS),
-            name=name,
-            part=part,
-            files_on_success=files_on_success,
-            unwritten_logs=unwritten_logs,
-        )
+    @property
+    def kubeadm_timeout(self) -> float:
+        """The seconds that one kubeadm command may take on these nodes."""
+        return self.stretch_timeout(KUBEADM_SECONDS)
 
     def read_node_facts(self) -> kubeadm_config.NodeFacts:
         """Return `base_facts` with the measured slowdown of the nodes filled in."""

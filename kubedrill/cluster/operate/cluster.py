@@ -138,13 +138,11 @@ class Cluster:
         The history of measurements stores these tags with each result, because they influence
         timing but are not in the spec.
         """
-        from kubedrill.drill.results import history
-
         tags = []
         if self.slowdown > 1 or speed.clock_slowdown():
-            tags.append(history.EMULATED)
+            tags.append("emulated")
         if self.pulls:
-            tags.append(history.PACKAGES)
+            tags.append("packages")
         if self.parts:
             tags.append(f"parts={fingerprint(self.parts)}")
         return tuple(tags)

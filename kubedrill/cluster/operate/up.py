@@ -16,6 +16,7 @@ from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.firewall import gaps
 from kubedrill.cluster.host import cpu
+from kubedrill.cluster.host.timings import UpTimings
 from kubedrill.cluster.images import build
 from kubedrill.cluster.kubeadm.bringup import BringUp
 from kubedrill.cluster.kubeadm.node_specs import NodeImages
@@ -61,6 +62,14 @@ if TYPE_CHECKING:
 _BLAME_FAULTS_AFTER_SECONDS = 60
 
 
+@dataclass(frozen=True)
+class UpResult:
+    """A cluster that is up. It has `timings` only if this run has installed Kubernetes on it."""
+
+    cluster: Cluster
+    timings: UpTimings | None = None
+
+
 def up(
     platform: Platform,
     spec: ClusterSpec,
@@ -74,7 +83,7 @@ def up(
     manifests: Sequence[ManifestFile] = (),
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
-) -> Cluster:
+) -> UpResult:
     """Create or repair a cluster, and wait until its nodes, pod network and CoreDNS work.
 
     Args:
@@ -108,73 +117,42 @@ def up(
         leftover_faults = fault_journals.find_leftover_faults(spec.name)
         if leftover_faults and spec.name in platform.provider.clusters():
             leftover_error = fault_journals.announce_leftover_faults(spec.name, console.say)
-        return up_while_locked(
+        return _UpRun(
             platform,
             spec,
             console,
+            UserManifests(manifests, console),
             source=source,
-            keep=keep,
-            merge=merge,
-            bare=bare,
-            delete_data=delete_data,
-            manifests=manifests,
-            once_serving=once_serving,
-            plane_files=plane_files,
+            keep_after_failure=keep,
+            merge_kubeconfig=merge,
+            is_bare=bare,
+            may_delete_data=delete_data,
+            on_api_serving=once_serving,
+            list_control_plane_files=plane_files,
             leftover_error=leftover_error,
-        )
+        ).run()
 
 
-def up_while_locked(
-    platform: Platform,
-    spec: ClusterSpec,
-    console: Reporter,
-    *,
-    source: str,
-    keep: bool,
-    merge: bool,
-    bare: bool = False,
-    delete_data: bool = False,
-    manifests: Sequence[ManifestFile] = (),
-    once_serving: Callable[[Node], None] | None = None,
-    plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
-    leftover_error: Hopeless | None = None,
-) -> Cluster:
-    """Create or repair a cluster as `up` does. The caller must hold the cluster's lock.
+def create_missing_nodes(platform: Platform, spec: ClusterSpec, console: Reporter) -> Cluster:
+    """Repair or grow a cluster whose lock the caller holds.
 
-    Args:
-        leftover_error: if a killed drill has left faults in the cluster, the error that blames
-            them. It is raised if the cluster does not become ready.
+    The nodes are kept after a failure, and kubectl's current context is left alone.
     """
-    if merge:
-        publishing.require_writable(spec.name)
-    surroundings.require_usable_docker(platform.docker, spec)
-    # Find out which nodes exist. Raise if a node that must be replaced has the user's data.
-    data_guard = functools.partial(
-        existing_cluster.require_no_data, platform.provider, spec, console, delete_data
+    no_manifests = UserManifests((), console)
+    run = _UpRun(
+        platform, spec, console, no_manifests, keep_after_failure=True, merge_kubeconfig=False
     )
-    existing_nodes = examine(platform.provider, spec, data_guard, platform.environment.clock)
-    return _UpRun(
-        platform,
-        spec,
-        console,
-        existing_nodes,
-        source=source,
-        keep_after_failure=keep,
-        merge_kubeconfig=merge,
-        is_bare=bare,
-        user_manifests=UserManifests(manifests, console),
-        on_api_serving=once_serving,
-        list_control_plane_files=plane_files,
-        leftover_error=leftover_error,
-    ).run()
+    return run.run().cluster
 
 
 @dataclass
 class _UpRun:
-    """One run of `up`. Most fields are the arguments of `up_while_locked`.
+    """One run of `up`, which holds the cluster's lock. Most fields are the arguments of `up`.
 
     Args:
         spec: the requested settings. The phases fill in the exact version and free subnets.
+        leftover_error: if a killed drill has left faults in the cluster, the error that blames
+            them. It is raised if the cluster does not become ready.
         existing: the nodes from before this run. `joined` has those that belong to the cluster,
             and `reset` those on which `kubeadm reset` ran, both by name.
         kubeconfig_errors: failures to update the user's kubeconfig. The cluster works despite
@@ -184,15 +162,16 @@ class _UpRun:
     platform: Platform
     spec: ClusterSpec
     console: Reporter
-    existing: ExistingNodes
-    source: str
+    user_manifests: UserManifests
     keep_after_failure: bool
     merge_kubeconfig: bool
-    is_bare: bool
-    user_manifests: UserManifests
-    on_api_serving: Callable[[Node], None] | None
-    list_control_plane_files: Callable[[ClusterSpec], Sequence[File]] | None
-    leftover_error: Hopeless | None
+    source: str = "auto"
+    is_bare: bool = False
+    may_delete_data: bool = False
+    on_api_serving: Callable[[Node], None] | None = None
+    list_control_plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None
+    leftover_error: Hopeless | None = None
+    existing: ExistingNodes = field(init=False)
     kubeconfig_errors: list[KubedrillError] = field(default_factory=list)
 
     @property
@@ -200,9 +179,13 @@ class _UpRun:
         """Whether any node had joined the cluster before this run."""
         return bool(self.existing.joined)
 
-    def run(self) -> Cluster:
+    def run(self) -> UpResult:
         provider = self.platform.provider
         users_spec = self.spec
+        if self.merge_kubeconfig:
+            publishing.require_writable(self.spec.name)
+        surroundings.require_usable_docker(self.platform.docker, self.spec)
+        self.existing = self._examine_nodes()
         images, plugin_installer = self._prepare()
         requested_spec = self.spec  # a new cluster has no exact Kubernetes version yet
         prepare_repair(provider, self.spec, self.existing, self.console)
@@ -223,28 +206,46 @@ class _UpRun:
             if self.is_bare:
                 steps.create_bare_nodes()
                 self._report_open_ports()
-                return self._attach()
+                return UpResult(self._attach())
             with failure.own_failure_of_twin(
                 users_spec,
                 is_new=self.existing.is_new,
                 has_manifests=self.user_manifests.has_any,
             ):
                 self._run_bring_up(steps, cluster, images, requested_spec)
-        time_taken = stopwatch.taken()
+        bring_up_time = stopwatch.taken()
 
         cluster = self._attach()
         if restore_volumes is None:  # the cluster is new
-            new_cluster.add_to_history(self.platform, self.spec, cluster, time_taken)
+            new_cluster.record_readiness(provider, self.spec)
         else:
             restore_volumes(cluster)
             existing_cluster.equip_new_nodes(cluster, self.existing.joined, self.console)
             cluster = existing_cluster.end_add_node(provider, cluster, self.kubeconfig_errors)
         self._warn_about_host_sysctls(cluster)
-        spec_add_ons.install(self.platform, self.spec, cluster, self.existing.joined, self.console)
+        hollow_time = spec_add_ons.install(
+            self.platform, self.spec, cluster, self.existing.joined, self.console
+        )
         self._report_open_issues(cluster)
         self._require_confined_application(cluster.spec, cluster.nodes)
         self.user_manifests.finish(cluster)
-        return cluster
+        if self._is_repair:
+            return UpResult(cluster)
+        host = surroundings.read_docker_host(self.platform.docker, self.spec).words()
+        timings = UpTimings(self.spec, host, cluster.measurement_tags, bring_up_time, hollow_time)
+        return UpResult(cluster, timings)
+
+    def _examine_nodes(self) -> ExistingNodes:
+        """Find out which nodes exist. Raise if a node that must be replaced has the user's data."""
+        provider = self.platform.provider
+        data_guard = functools.partial(
+            existing_cluster.require_no_data,
+            provider,
+            self.spec,
+            self.console,
+            self.may_delete_data,
+        )
+        return examine(provider, self.spec, data_guard, self.platform.environment.clock)
 
     def _prepare(self) -> tuple[NodeImages, PluginInstaller | None]:
         """Complete the spec, check the host, and build images. A dry run ends here.

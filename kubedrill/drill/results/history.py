@@ -22,6 +22,7 @@ from pydantic import AwareDatetime, Field, TypeAdapter
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host.cpu import TimeAndLoad
+from kubedrill.cluster.host.timings import UpTimings
 from kubedrill.drill.results import old_history
 from kubedrill.drill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import formats, paths
@@ -35,10 +36,6 @@ _MAX_UNSAMPLED_SECONDS = 5.0
 # Values of `Record.name` for records that are not drills.
 BRING_UP = "bring-up"
 HOLLOW = "hollow nodes"
-# Properties of nodes that a ClusterSpec does not show: VMs that run without KVM, and nodes
-# installed from official packages instead of built from Go modules.
-EMULATED = "emulated"
-PACKAGES = "packages"
 # Precedes the project at the end of the kind of a cluster, if the run belongs to a user's night.
 _PROJECT_TAG = " project="
 # Settings that `_list_unusual_settings` ignores: either `kind_of_cluster` lists them separately, or
@@ -141,6 +138,19 @@ def append(record: Record, target: Path | None = None) -> None:
     line = json.dumps({"schema": SCHEMA, **asdict(record)})
     # A night publishes its lines, and CI the whole file.
     _append_line(HOSTS.in_json(SECRETS.in_json(line)), target or file())
+
+
+def append_timings(timings: UpTimings | None) -> None:
+    """Record what `up` has measured. A repair has no timings."""
+    if timings is None:
+        return
+    for name, taken in ((BRING_UP, timings.bring_up), (HOLLOW, timings.hollow_nodes)):
+        if taken is not None:
+            append(
+                build_bring_up_record(
+                    timings.spec, taken, timings.machine, made=timings.tags, name=name
+                )
+            )
 
 
 def format_cell(record: CellRecord) -> str:
@@ -361,8 +371,7 @@ def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
     """Return the kind of a cluster: '3+2 docker iptables', then each unusual setting.
 
     Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES,
-            'parts=FINGERPRINT'.
+        made: the cluster's `measurement_tags`, and other properties that the spec does not tell.
     """
     etcd = ["external-etcd"] if spec.etcd == "external" else []
     shape = f"{spec.control_planes}+{spec.workers} {spec.provider} {spec.proxy_mode}"

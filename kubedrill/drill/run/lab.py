@@ -12,6 +12,7 @@ import inspect
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
+from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.kube import client, retry, scheduling
 from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.kube.client import Kube
@@ -36,14 +37,7 @@ from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, RequestLimit
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import own_service
-from kubedrill.drill.results.run import (
-    Expectation,
-    OmissionKind,
-    ProbeFigures,
-    Requirement,
-    Restored,
-    RunOmission,
-)
+from kubedrill.drill.results.run import Expectation, ProbeFigures, Requirement, Restored
 from kubedrill.drill.run import timeouts, workload
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.checks import dns as dns_check

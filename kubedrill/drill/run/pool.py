@@ -12,6 +12,7 @@ from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.operate import checkpoints, cluster, down, up
 from kubedrill.cluster.operate.cluster import Cluster, Platform
 from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.results import history
 from kubedrill.drill.run import Scenario, cluster_names, support
 from kubedrill.drill.run.cluster_names import is_for_drills
 from kubedrill.drill.run.fitting import new_cluster, rejections
@@ -286,7 +287,7 @@ class Pool:
             self._created.append(name)
         try:
             with self.console.folded_step(f"the cluster {name} is up"):
-                return up.up(
+                result = up.up(
                     platform,
                     spec,
                     self.console,
@@ -300,6 +301,8 @@ class Pool:
             last_step = "keep" if self._keep else "remove"
             plan = f"then it would run {drill.name}, and {last_step} the cluster"
             raise dry_run.Stopped(creation.change, [*creation.details, plan]) from None
+        history.append_timings(result.timings)
+        return result.cluster
 
     def _check_network(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> None:
         """Raise if a new cluster would have no pod network.

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.images.saved import loaded as saved_builds
@@ -21,7 +22,6 @@ from kubedrill.drill.judge.verdict import (
 )
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.results import live, run_directories
-from kubedrill.drill.results.blocked import BlockedTarget
 from kubedrill.drill.results.live import DrillProgress, Live
 from kubedrill.drill.results.run import Run, RunInvocation, Sample
 from kubedrill.drill.run import Scenario

@@ -6,12 +6,12 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.firewall import blocked
 from kubedrill.cluster.firewall.blocked import BlockedConnection
+from kubedrill.cluster.firewall.blocked_targets import format_target
 from kubedrill.cluster.firewall.rules import DOCKER_RESOLVER, Purpose
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.drill.results.blocked import format_target
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.production.runbook.preparation import HOME
 
 # How messages name the jump host.

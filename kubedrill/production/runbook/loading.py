@@ -13,8 +13,8 @@ import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.nodes.docker.docker_client import Docker
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.production.runbook import (
     ansible_call,
     ansible_image,

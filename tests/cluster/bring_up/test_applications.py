@@ -134,7 +134,7 @@ def test_a_replaced_node_gets_its_volumes_and_loaded_images(
     place.docker.remove_container(name)
     lost = status.cluster_status(cluster.attach(place.provider, lab.spec.name)).lost_claims
     assert "default/data-db-0" in [one.claim for one in lost]
-    now = up.up(place, lab.spec, console)
+    now = up.up(place, lab.spec, console).cluster
     now.node(name).run(["crictl", "inspecti", "--quiet", loaded])
     assert (
         now.node(name).run(["sh", "-c", f"cat {storage.FOLDER}/*_data-db-0/name"]).stdout.strip()

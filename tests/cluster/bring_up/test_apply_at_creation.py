@@ -41,7 +41,9 @@ def test_no_pod_is_on_the_control_plane(
     asked = spec_loader.load(None, {"name": f"test-{os.getpid()}", "workers": 3, "zones": 3})
     try:
         api = Kube(
-            up.up(place, asked, console, manifests=[ManifestFile("web.yaml", SPREAD)]).admin_conf()
+            up.up(
+                place, asked, console, manifests=[ManifestFile("web.yaml", SPREAD)]
+            ).cluster.admin_conf()
         )
         pods = until(
             lambda: api.pods("default"),

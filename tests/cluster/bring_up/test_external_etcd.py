@@ -71,7 +71,7 @@ def test_a_lost_computer_is_replaced(lab: Cluster, place: Platform, console: Con
     """The first one, from which control planes got their certificates."""
     before = kubectl(lab, "get", "namespaces", "-o", "name").stdout
     lab.node("etcd-1").remove()
-    now = up.up(place, lab.spec, console)
+    now = up.up(place, lab.spec, console).cluster
     assert len(etcd.healthy(now)) == 3
     assert kubectl(now, "get", "namespaces", "-o", "name").stdout == before
 
@@ -86,7 +86,7 @@ def test_a_member_that_was_reset_joins_again(
     assert status.cluster_status(lab).without_etcd == (node.name,)
     node.run(["kubeadm", "reset", "--force"], timeout=600)
     assert status.cluster_status(lab).reset == (node.name,)
-    assert len(etcd.healthy(up.up(place, lab.spec, console))) == 3
+    assert len(etcd.healthy(up.up(place, lab.spec, console).cluster)) == 3
 
 
 def test_control_planes_come_and_go_without_a_member(

@@ -400,7 +400,7 @@ def test_a_node_that_is_lost_is_made_anew_by_up(
     lab: Cluster, place: Platform, api: Kube, console: Console
 ) -> None:
     lab.node("worker-1").remove()
-    again = up.up(place, lab.spec, console)
+    again = up.up(place, lab.spec, console).cluster
     assert len(again.nodes) == 3
     _all_ready(lab, api)
 

@@ -83,7 +83,7 @@ def write_chart_settings(directory: Path, **flannel: Any) -> dict[str, Any]:
 def brought_up(place: Platform, console: Console, **settings: Any) -> Iterator[Cluster]:
     wanted = spec_loader.load(None, {**settings, "name": f"plugin-{os.getpid()}"})
     try:
-        yield up.up(place, wanted, console)
+        yield up.up(place, wanted, console).cluster
     finally:
         down.down(place.provider, wanted.name, console, quiet=True)
 

@@ -54,7 +54,7 @@ def test_without_a_network_plugin_the_cluster_is_as_well_as_it_can_be(
 ) -> None:
     lifecycle.stop(lab, console)
     lifecycle.start_and_wait(lab, console)
-    grown = scaling.add(place, up.up(place, lab.spec, console), console)
+    grown = scaling.add(place, up.up(place, lab.spec, console).cluster, console)
     seen = status.cluster_status(grown)
     assert (seen.healthy, states(grown)) == (True, {"NotReady"})
     assert "until you install a network plugin" in seen.waits

@@ -42,7 +42,7 @@ def test_up_differs_only_as_the_manual_says(
 
     def read_new_cluster(finish: Callable[[Cluster], None], *, bare: bool) -> dict[str, str]:
         try:
-            cluster = up.up(place, spec, console, bare=bare)
+            cluster = up.up(place, spec, console, bare=bare).cluster
             finish(cluster)
             return cluster_settings.flatten(cluster_settings.read(cluster))
         finally:

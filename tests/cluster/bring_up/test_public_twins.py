@@ -26,7 +26,7 @@ ONE_CONTROL_PLANE = {"name": f"test-{os.getpid()}", "workers": 0}
 
 def start(spec: ClusterSpec, place: Platform, console: Console) -> None:
     try:
-        twin = up.up(place, spec, console)
+        twin = up.up(place, spec, console).cluster
         api = Kube(twin.admin_conf(), timeout=10)
         assert api.kubelet_health(twin.node("control-plane-1").name)
     finally:

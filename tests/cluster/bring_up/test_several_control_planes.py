@@ -129,7 +129,7 @@ def test_another_cluster_beside_it_has_its_own_network(
         place,
         lab.spec.model_copy(update={"name": f"{lab.spec.name}-b", "control_planes": 1}),
         console,
-    )
+    ).cluster
     try:
         assert {node.address for node in other.nodes}.isdisjoint(
             {node.address for node in lab.nodes}
@@ -149,7 +149,7 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(
     first = lab.node("control-plane-1")
     before = _daemons(lab, first.name)
     place.docker.remove_container(first.name)
-    again = up.up(place, lab.spec, console)
+    again = up.up(place, lab.spec, console).cluster
     assert before
     assert before.isdisjoint(_daemons(again, first.name)), "the new node inherits none"
     assert [node.name for node in again.nodes] == [node.name for node in lab.nodes]
@@ -172,7 +172,7 @@ def test_up_joins_a_control_plane_that_was_reset(
     first = lab.node("control-plane-1")
     first.run(["kubeadm", "reset", "--force"], timeout=600)
     assert status.cluster_status(lab).reset == (first.name,)
-    again = up.up(place, lab.spec, console)
+    again = up.up(place, lab.spec, console).cluster
     assert status.cluster_status(again).healthy
     listed = again.node("control-plane-2").run(["sh", "-c", LIST]).stdout
     assert len(listed.splitlines()) == 3
@@ -188,7 +188,7 @@ def test_up_registers_a_control_plane_that_was_deleted(
     api = Kube(lab.admin_conf(), timeout=30)
     [before] = [node for node in api.nodes() if node.name == name]
     kubectl(lab, "delete", "node", name)
-    assert status.cluster_status(up.up(place, lab.spec, console)).healthy
+    assert status.cluster_status(up.up(place, lab.spec, console).cluster).healthy
     [after] = [node for node in api.nodes() if node.name == name]
     assert after.labels == before.labels
     assert any("control-plane" in taint for taint in after.taints)

@@ -182,7 +182,7 @@ def test_a_cluster_comes_up_on_it(
         undo.callback(place.docker.remove_image, built.node_image)
         undo.callback(place.docker.remove_volume, built.store.volume)
         undo.callback(down.down, place.provider, asked.name, console)
-        (node,) = up.up(place, asked, console).nodes
+        (node,) = up.up(place, asked, console).cluster.nodes
         assert (
             node.run(["cat", "/etc/kubedrill-base-image"]).stdout
             == f"{made.suite.image}@{made.digest}\n"

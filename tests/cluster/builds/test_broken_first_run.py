@@ -79,7 +79,7 @@ class FirstRun(Console):
 
     def up(self) -> parts.Parts:
         """Run a plain `up`, check that the node is ready, and return its parts."""
-        cluster = up.up(self.place, self.spec, self)
+        cluster = up.up(self.place, self.spec, self).cluster
         assert [node.ready for node in Kube(cluster.admin_conf()).nodes()] == [True]
         return cluster.parts
 

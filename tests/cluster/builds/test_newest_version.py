@@ -30,7 +30,7 @@ def lab(place: Platform, console: Console, user_config: Path) -> Iterator[Cluste
     settings = {"name": f"test-{os.getpid()}", "workers": 1, "kubernetes": versions.newest_minor()}
     asked = spec_loader.load(None, settings)
     try:
-        yield up.up(place, asked, console, source=build.MODULES)
+        yield up.up(place, asked, console, source=build.MODULES).cluster
     finally:
         down.down(place.provider, asked.name, console)
 

@@ -107,7 +107,7 @@ def lab(source: Builder, place: Platform, console: Console, user_config: Path) -
     settings = {"kubernetes": source.kubernetes, "workers": 1, "hollow": 1, "loadBalancer": True}
     asked = spec_loader.load(None, {"name": f"official-{os.getpid()}", **settings})
     try:
-        yield up.up(place, asked, console, source=build.PACKAGES)
+        yield up.up(place, asked, console, source=build.PACKAGES).cluster
     finally:
         down.down(place.provider, asked.name, console)
 

@@ -57,7 +57,7 @@ def nodes(
     request: pytest.FixtureRequest, place: Platform, console: Console, user_config: Path
 ) -> Iterator[Cluster]:
     try:
-        yield up.up(place, getattr(request, "param", SPEC), console, bare=True)
+        yield up.up(place, getattr(request, "param", SPEC), console, bare=True).cluster
     finally:
         down.down(place.provider, NAME, console)
 

@@ -96,7 +96,7 @@ def begun(lab: Cluster, place: Platform, console: Console, repair: CourseLab) ->
         if practice.list_spec_mismatches(repair, lab.spec) or repair.checkpoint:
             name = f"lab-{os.getpid()}"
             stack.callback(down.down, place.provider, name, console)
-            lab = up.up(place, spec_like(lab, repair, name), console)
+            lab = up.up(place, spec_like(lab, repair, name), console).cluster
         assert practice.begin(lab, repair) == study.load_progress(lab.spec.name)
         yield lab
         as_before(place, lab.spec.name, repair)

@@ -61,4 +61,4 @@ def test_without_kwok_the_cluster_is_not_healthy_and_the_same_up_mends_it(
     assert silent.api == "answers"
     assert all(node.kubernetes.startswith("Ready") for node in silent.nodes)
     assert not silent.healthy
-    assert status.cluster_status(bring_up(place, lab.spec, console)).healthy
+    assert status.cluster_status(bring_up(place, lab.spec, console).cluster).healthy

@@ -135,7 +135,7 @@ def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(
     version = upgraded.spec.version()
     assert versions.minor_of(version) == following(lab)
     assert version_of(lab, place) == version
-    assert up.up(place, upgraded.spec, console, merge=False).spec.version() == version
+    assert up.up(place, upgraded.spec, console, merge=False).cluster.spec.version() == version
     grown = scaling.add(place, upgraded, console)
     # Meanwhile the manager has looked several times, and would have taken back what is not in its
     # files.

@@ -109,7 +109,7 @@ def test_stop_and_up_again(lab: Cluster, place: Platform, console: Console) -> N
     assert not found.healthy
     assert "kubedrill start" in found.api
     began = time.time()
-    there = up.up(place, lab.spec, console)
+    there = up.up(place, lab.spec, console).cluster
     assert (there.api_port, [node.address for node in there.nodes]) == (lab.api_port, addresses)
     assert word_of(there, "stopped") == "kept"
     assert worker.run(["cat", "/tmp/stopped", "/var/tmp/stopped"]).stdout == "kept\nkept\n"
@@ -230,7 +230,7 @@ def test_up_brings_a_worker_back(lab: Cluster, place: Platform, console: Console
     else:
         plane.run(["kubectl", "delete", "node", worker.name])
     assert not status.cluster_status(lab).healthy
-    assert status.cluster_status(up.up(place, lab.spec, console)).healthy
+    assert status.cluster_status(up.up(place, lab.spec, console).cluster).healthy
     worker.run(["sh", "-c", "test -e /root/mine && systemctl is-active kubelet"])
     get = ["kubectl", "get", "node", worker.name, "--output=jsonpath={.spec.podCIDR}"]
     prefix = plane.run(get).stdout.removesuffix("0/24")

@@ -43,7 +43,7 @@ def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) ->
     }
     asked = spec_loader.load(None, given)
     try:
-        yield up.up(place, asked, console)
+        yield up.up(place, asked, console).cluster
     finally:
         down.down(place.provider, asked.name, console)
 

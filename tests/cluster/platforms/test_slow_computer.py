@@ -23,7 +23,7 @@ def test_a_cluster_comes_up(
     monkeypatch.setattr(speed, "measure_this_machine", lambda: 5.0)
     asked = spec_loader.load(None, {"controlPlanes": 1, "workers": 1, "name": "test-slow"})
     try:
-        made = up.up(place, asked, console)
+        made = up.up(place, asked, console).cluster
         assert made.slow == 5
         assert status.cluster_status(made).healthy
     finally:

@@ -46,7 +46,7 @@ def lab(
     file = shop.FOLDER / "kind.yaml" if request.param == KIND else None
     asked = spec_loader.load(file, {"name": f"test-{os.getpid()}"}, console.say)
     try:
-        made = up.up(place, asked, console)
+        made = up.up(place, asked, console).cluster
         operations.load(console, asked.name, str(shop.images()), registry=False)
         yield made
     finally:

@@ -14,13 +14,13 @@ from kubedrill.apps.rehearsal.plan import routing
 from kubedrill.apps.rehearsal.plan.routing import TRAEFIK, PlannedRoute
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.access import rbac
 from kubedrill.cluster.operate.add_ons import conda_tools, traefik
 from kubedrill.drill.judge.verdict import Unmet
 from kubedrill.drill.probes import manifest
 from kubedrill.drill.probes.resources import build_resources
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.errors import BuildFailed, TimedOut
 from kubedrill.system.wait import CheckResult

@@ -24,6 +24,7 @@ from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.service_probes import get_service_name
 from kubedrill.apps.rehearsal.play import clients, sources
 from kubedrill.apps.rehearsal.play.application import Application
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import omissions
 from kubedrill.cluster.manifests.metadata import namespaced_name
@@ -33,7 +34,7 @@ from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
-from kubedrill.drill.results.run import Run, RunOmission
+from kubedrill.drill.results.run import Run
 from kubedrill.drill.run.controllers.workloads import is_users, map_pods_to_workloads
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.errors import InvalidSpec

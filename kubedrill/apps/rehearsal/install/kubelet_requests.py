@@ -13,11 +13,11 @@ from kubedrill.apps.rehearsal.install.site import Site
 from kubedrill.apps.rehearsal.plan import service_probes
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.apps.rehearsal.plan.rows import Rows
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import ports
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.drill.run.lab import Lab
 
 

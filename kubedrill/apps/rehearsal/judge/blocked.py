@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from kubedrill.apps.rehearsal.evidence import EventFailure, Evidence
 from kubedrill.apps.rehearsal.judge.table import JudgedCell
+from kubedrill.cluster.firewall import blocked_targets
 from kubedrill.drill.judge.requirements import mark_undecided
-from kubedrill.drill.results import blocked
 from kubedrill.drill.results.run import Cell, Requirement, Run
 
 # The verdict's first line names the targets.
@@ -49,7 +49,7 @@ def list_suspects(
 
 def fold_note(run: Run, evidence: Evidence) -> Run:
     """Leave the note on the blocked targets to the full report, if the verdict names them."""
-    note = blocked.describe(evidence.blocked)
+    note = blocked_targets.describe(evidence.blocked)
     if run.rehearsal.blocked and note in run.notes and note not in run.background:
         return replace(run, background=(*run.background, note))
     return run

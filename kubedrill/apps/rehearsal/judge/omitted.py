@@ -7,9 +7,10 @@ from dataclasses import replace
 
 from kubedrill.apps.rehearsal.evidence import Evidence
 from kubedrill.apps.rehearsal.judge.row_judge import EVENT_KEY
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.words import notes
-from kubedrill.drill.results.run import Requirement, Run, RunOmission
+from kubedrill.drill.results.run import Requirement, Run
 
 
 def is_omission(requirement: Requirement) -> bool:

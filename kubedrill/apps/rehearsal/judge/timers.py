@@ -17,12 +17,13 @@ from kubedrill.apps.rehearsal.evidence import EventPart, Evidence, PlayedEvent
 from kubedrill.apps.rehearsal.judge import crashes, limits
 from kubedrill.apps.rehearsal.judge.measured_row import WATCH_LAG_SECONDS, RequestSeries
 from kubedrill.apps.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.drill.judge.outages import is_within, select_failed
 from kubedrill.drill.judge.words.cell_sentences import TIMERS, describe_briefly
-from kubedrill.drill.results.run import RunOmission, Sample
+from kubedrill.drill.results.run import Sample
 
 _DOUBT = "this cluster's timers are shorter than production's"
 # A p99 is missed if more than this percentage of requests fails or is slower.

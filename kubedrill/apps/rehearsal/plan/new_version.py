@@ -14,11 +14,11 @@ from kubedrill.apps.rehearsal.plan.manifests import Manifests
 from kubedrill.apps.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.manifests import ports
 from kubedrill.cluster.manifests.metadata import key_of, namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory
 from kubedrill.drill.probes import own_service
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.system.errors import KubedrillError
 
 # The name for `--accept` of a release that could not be played.

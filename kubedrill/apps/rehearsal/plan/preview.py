@@ -17,6 +17,7 @@ from kubedrill.apps.rehearsal.plan.manifests import Manifests
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.cluster.config import reach
 from kubedrill.cluster.config.node_settings import ZONE
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ZONES
 from kubedrill.cluster.host import facts, processor
 from kubedrill.cluster.manifests import omissions
@@ -24,7 +25,6 @@ from kubedrill.cluster.manifests.api_server import schemas
 from kubedrill.cluster.manifests.metadata import api_group
 from kubedrill.cluster.manifests.objects import Located, list_hooks
 from kubedrill.drill.judge.findings.omissions import explain_exemption
-from kubedrill.drill.results.run import RunOmission
 
 _BYTES_PER_MIB = 2.0**20
 

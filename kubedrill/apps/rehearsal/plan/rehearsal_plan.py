@@ -17,6 +17,7 @@ from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.service_probes import get_service_name
 from kubedrill.apps.rehearsal.plan.settings import Settings
 from kubedrill.apps.rehearsal.play.events import EVENTS, Event
+from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.kube import namespaces
 from kubedrill.cluster.manifests import objects, omissions
 from kubedrill.cluster.manifests.metadata import key_of, namespaced_name
@@ -27,7 +28,7 @@ from kubedrill.cluster.manifests.sources import rendering
 from kubedrill.cluster.manifests.workloads import Inventory
 from kubedrill.drill.judge.limits import FAILURES, LATENCY
 from kubedrill.drill.probes import own_service
-from kubedrill.drill.results.run import Cell, OmissionKind, RunOmission
+from kubedrill.drill.results.run import Cell
 from kubedrill.drill.run import Scenario
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube import namespaces
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import ports, routes, shapes
@@ -24,7 +25,6 @@ from kubedrill.cluster.manifests.workloads import Inventory, Workload
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.report.formatting import count
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.system.terminal.console import join_first
 
 MAX_ROUTES = 20

@@ -11,12 +11,12 @@ from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.plan import service_probes
 from kubedrill.apps.rehearsal.plan.given_limits import ALL_ROWS
 from kubedrill.apps.rehearsal.plan.settings import Settings, UserClient
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import did_you_mean
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.system import redaction
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.terminal.console import join_first

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.apps.rehearsal.evidence import EventFailure
+from kubedrill.cluster.config.omission import OmissionKind
 from kubedrill.drill.judge.verdict import Unmet
-from kubedrill.drill.results.run import OmissionKind
 
 
 class NotRecovered(Unmet):

@@ -18,6 +18,7 @@ from kubedrill.cluster.kube.components import loadbalancer, static_manifest
 from kubedrill.cluster.kube.components.storage import volumes_manifest
 from kubedrill.cluster.kubeadm import init_phases, kubeadm_config, node_specs
 from kubedrill.cluster.kubeadm.context import API_SECONDS, BringUpContext
+from kubedrill.cluster.kubeadm.kubeadm import run_kubeadm
 from kubedrill.cluster.kubeadm.repair import crash_loops
 from kubedrill.cluster.kubeadm.steps import user_settings
 from kubedrill.cluster.nodes import speed
@@ -210,7 +211,12 @@ class FirstControlPlane:
     def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
         """Run `kubeadm init` on a slow node: first etcd and the API server, then all the rest."""
         with self.context.step(f"{node.name}: kubeadm init: etcd and API server"):
-            self.context.run_kubeadm(node, init_phases.START_ETCD_AND_API, part="-begin")
+            run_kubeadm(
+                node,
+                init_phases.START_ETCD_AND_API,
+                timeout=self.context.kubeadm_timeout,
+                part="-begin",
+            )
             api_and_ca.set_result(self.await_api(node, init_phases.SUPER_ADMIN_CONF))
         with self.context.step(f"{node.name}: kubeadm init"):
             has_dns = not init_phases.is_dns_delayed(self.context.spec)
@@ -218,8 +224,11 @@ class FirstControlPlane:
                 dns=has_dns, proxy=self.context.spec.has_kube_proxy
             )
             upload_flags = ["--upload-certs"] if self.context.spec.control_planes > 1 else []
-            self.context.run_kubeadm(
-                node, [*phases, *upload_flags], files_on_success=[File(JOINED_MARKER_FILE, "")]
+            run_kubeadm(
+                node,
+                [*phases, *upload_flags],
+                timeout=self.context.kubeadm_timeout,
+                files_on_success=[File(JOINED_MARKER_FILE, "")],
             )
 
     def _run_phases_overlapping(
@@ -237,8 +246,13 @@ class FirstControlPlane:
         with self.context.step(f"{node.name}: kubeadm init"), _write_on_error(node) as logs:
 
             def run_part(argv: list[str], log_suffix: str) -> None:
-                self.context.run_kubeadm(
-                    node, argv, name="kubeadm-init", part=log_suffix, unwritten_logs=logs
+                run_kubeadm(
+                    node,
+                    argv,
+                    timeout=self.context.kubeadm_timeout,
+                    name="kubeadm-init",
+                    part=log_suffix,
+                    unwritten_logs=logs,
                 )
 
             # etcd and the API server start alone.
@@ -283,8 +297,11 @@ class FirstControlPlane:
         last_phases = init_phases.last_phases(
             has_further_control_planes=self.context.spec.control_planes > 1
         )
-        self.context.run_kubeadm(
-            node, last_phases, files_on_success=[*logs, File(JOINED_MARKER_FILE, "")]
+        run_kubeadm(
+            node,
+            last_phases,
+            timeout=self.context.kubeadm_timeout,
+            files_on_success=[*logs, File(JOINED_MARKER_FILE, "")],
         )
 
     def await_controllers(self, leader: Node, api: Kube) -> None:

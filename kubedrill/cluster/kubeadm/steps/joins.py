@@ -13,6 +13,7 @@ from kubedrill.cluster.kube import network
 from kubedrill.cluster.kube.components import etcd
 from kubedrill.cluster.kubeadm import join_phases, kubeadm_config, node_specs
 from kubedrill.cluster.kubeadm.context import API_SECONDS, KUBEADM_SECONDS, BringUpContext
+from kubedrill.cluster.kubeadm.kubeadm import run_kubeadm
 from kubedrill.cluster.kubeadm.repair import deleted_nodes, reset_nodes
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE
@@ -110,18 +111,28 @@ class Joins:
             # still marked as joined: if they fail, say on leftover etcd data, the next `up` must
             # not delete the node.
             with self._context.step(f"{node.name}: kubeadm join: nothing is in the way"):
-                self._context.run_kubeadm(
-                    node, join_phases.only_phases("preflight"), part="-preflight"
+                run_kubeadm(
+                    node,
+                    join_phases.only_phases("preflight"),
+                    timeout=self._context.kubeadm_timeout,
+                    part="-preflight",
                 )
             reset_nodes.mark_unfinished(node)
         with self._context.step(f"{node.name}: kubeadm join: checks, certificates, kubelet"):
-            self._context.run_kubeadm(node, join_phases.FIRST_PHASES, part="-begin")
+            run_kubeadm(
+                node, join_phases.FIRST_PHASES, timeout=self._context.kubeadm_timeout, part="-begin"
+            )
 
     def start_etcd_member(self, node: Node) -> None:
         """Start the member of etcd on a joining control plane."""
         if not self._context.has_joined(node):
             with self._context.step(f"{node.name}: kubeadm join: its etcd member"):
-                self._context.run_kubeadm(node, join_phases.ETCD_PHASE, part="-etcd")
+                run_kubeadm(
+                    node,
+                    join_phases.ETCD_PHASE,
+                    timeout=self._context.kubeadm_timeout,
+                    part="-etcd",
+                )
 
     def await_etcd_vote(self, leader: Node, node: Node, join: Future[None]) -> None:
         """Wait until a node's new etcd member is a voting member. Only then may the next one join.
@@ -220,8 +231,11 @@ class Joins:
     def _run_last_phases(self, node: Node, command: list[str]) -> None:
         """Run the command that completes a join, and mark the node as joined."""
         with self._context.step(f"{node.name}: kubeadm join"):
-            self._context.run_kubeadm(
-                node, command, files_on_success=[File(JOINED_MARKER_FILE, "")]
+            run_kubeadm(
+                node,
+                command,
+                timeout=self._context.kubeadm_timeout,
+                files_on_success=[File(JOINED_MARKER_FILE, "")],
             )
 
     def _write_join_config(self, node: Node, key: str, discovery: str, *markers: str) -> None:

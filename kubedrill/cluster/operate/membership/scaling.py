@@ -87,7 +87,7 @@ def _resume_interrupted_command(platform: Platform, cluster: Cluster, console: R
         return _add_node(platform, cluster, "control-plane", console)
     if filter_by_role(cluster.nodes, "load-balancer"):
         balancer.configure(cluster, spec, platform.provider)
-    return _create_missing_nodes(platform, spec, console)
+    return up.create_missing_nodes(platform, spec, console)
 
 
 def _add_node(platform: Platform, cluster: Cluster, role: str, console: Reporter) -> Cluster:
@@ -110,7 +110,7 @@ def _add_node(platform: Platform, cluster: Cluster, role: str, console: Reporter
         # Read the cluster again, because it may have just got its load balancer.
         cluster = platform.attach(new_spec.name)
         balancer.configure(cluster, new_spec, provider)
-    grown_cluster = _create_missing_nodes(platform, new_spec, console)
+    grown_cluster = up.create_missing_nodes(platform, new_spec, console)
     if is_second_control_plane and new_spec.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
     return grown_cluster
@@ -155,11 +155,6 @@ def _store_spec(provider: Provider, new_spec: ClusterSpec, new_key: str) -> None
     old_record = record.load(provider, new_spec.name)
     new_record = replace(old_record, spec=new_spec, unfinished={"add-node": new_key})
     record.save(provider, old_record, new_record)
-
-
-def _create_missing_nodes(platform: Platform, spec: ClusterSpec, console: Reporter) -> Cluster:
-    """Run `up`. Keep the nodes after a failure, and leave kubectl's current context alone."""
-    return up.up_while_locked(platform, spec, console, source="auto", keep=True, merge=False)
 
 
 def _stop_with_plan(platform: Platform, spec: ClusterSpec, new_key: str) -> None:

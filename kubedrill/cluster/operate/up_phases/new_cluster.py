@@ -1,4 +1,4 @@
-"""The phases of `up` that only a new cluster has: host checks, the network, and the history."""
+"""The phases of `up` that only a new cluster has: host checks, the network, and the record."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from kubedrill.cluster.config.spec import ClusterSpec
-from kubedrill.cluster.host import cpu, facts
+from kubedrill.cluster.host import facts
 from kubedrill.cluster.kube import network
 from kubedrill.cluster.kubeadm import bare_nodes
 from kubedrill.cluster.kubeadm.node_specs import NodeImages
@@ -14,7 +14,7 @@ from kubedrill.cluster.nodes import record
 from kubedrill.cluster.nodes.base import NetworkSpec, Provider, ProviderHooks
 from kubedrill.cluster.nodes.record import Endpoint, Task
 from kubedrill.cluster.operate import surroundings
-from kubedrill.cluster.operate.cluster import Cluster, Platform, attach
+from kubedrill.cluster.operate.cluster import Platform, attach
 from kubedrill.system import paths, system_errors
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.locks import lock_briefly
@@ -86,20 +86,8 @@ def create_network(
         provider.create_network(spec.name, NetworkSpec(str(subnet), metadata))
 
 
-def add_to_history(
-    platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.TimeAndLoad
-) -> None:
-    """Add the duration of a new cluster's bring-up to the history of measurements."""
-    from kubedrill.drill.results import history
-
-    host_description = surroundings.read_docker_host(platform.docker, spec).words()
-    history.append(
-        history.build_bring_up_record(
-            spec, time_taken, host_description, made=cluster.measurement_tags
-        )
-    )
-    # Nodes that are pods can vanish with their disks, so note in the record that the cluster was
-    # ready once.
+def record_readiness(provider: Provider, spec: ClusterSpec) -> None:
+    """Store that a cluster of pods was ready once, since its nodes can vanish with their disks."""
     if spec.kind.is_pod:
-        stored = record.load(platform.provider, spec.name)
-        record.save(platform.provider, stored, replace(stored, was_ready=True))
+        stored = record.load(provider, spec.name)
+        record.save(provider, stored, replace(stored, was_ready=True))

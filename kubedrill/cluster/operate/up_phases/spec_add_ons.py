@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.host.cpu import TimeAndLoad
 from kubedrill.cluster.kubeadm.steps import user_settings
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.cluster.operate import surroundings
 from kubedrill.cluster.operate.cluster import Cluster, Platform, addresses
 from kubedrill.system.terminal.console import Reporter
 
@@ -18,8 +18,11 @@ def install(
     cluster: Cluster,
     existing: Mapping[str, Node],
     console: Reporter,
-) -> None:
-    """Install volumes and network policies, and MetalLB and hollow nodes if the spec has them."""
+) -> TimeAndLoad | None:
+    """Install volumes and network policies, and MetalLB and hollow nodes if the spec has them.
+
+    Return how long the hollow nodes took; None if there are none.
+    """
     from kubedrill.cluster.operate.add_ons import applications
 
     new_nodes = [node for node in cluster.nodes if node.name not in existing]
@@ -32,27 +35,9 @@ def install(
         applications.await_running(cluster, console)
     if spec.load_balancer:
         applications.install_metallb(cluster, addresses(platform.provider, spec.name), console)
-    if spec.hollow:
-        _add_hollow_nodes(platform, spec, cluster, console, is_new_cluster=is_new_cluster)
-
-
-def _add_hollow_nodes(
-    platform: Platform,
-    spec: ClusterSpec,
-    cluster: Cluster,
-    console: Reporter,
-    *,
-    is_new_cluster: bool,
-) -> None:
+    if not spec.hollow:
+        return None
     from kubedrill.cluster.operate.add_ons import hollow_nodes, upstream
-    from kubedrill.drill.results import history
 
     kwok_binary = upstream.fetch_binary(cluster, hollow_nodes.COMPONENT, console.say)
-    api = cluster.open_api(5)
-    time_taken = hollow_nodes.add(spec, cluster.nodes, api, console, kwok_binary)
-    if is_new_cluster:
-        host_description = surroundings.read_docker_host(platform.docker, spec).words()
-        entry = history.build_bring_up_record(
-            spec, time_taken, host_description, made=cluster.measurement_tags, name=history.HOLLOW
-        )
-        history.append(entry)
+    return hollow_nodes.add(spec, cluster.nodes, cluster.open_api(5), console, kwok_binary)

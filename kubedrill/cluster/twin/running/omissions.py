@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from kubedrill.cluster.config import edits, versions
 from kubedrill.cluster.config.edits import Edit, SourcePart
+from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.twin.running import shape
-from kubedrill.drill.results.run import OmissionKind, RunOmission
 
 # The kind and the name of the omission for each unread part.
 _UNREAD_PARTS: dict[SourcePart, tuple[OmissionKind, str]] = {

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.system.terminal.console import several
 
 # The names for `--accept`.

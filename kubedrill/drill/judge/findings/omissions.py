@@ -7,9 +7,10 @@ from dataclasses import replace
 from enum import Enum
 from typing import NamedTuple
 
+from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.judge.requirements import mark_undecided
-from kubedrill.drill.results.run import OmissionKind, Requirement, RunOmission
+from kubedrill.drill.results.run import Requirement
 
 # The `kind` of the requirement that an omission becomes.
 OMISSION_KIND = "omission"

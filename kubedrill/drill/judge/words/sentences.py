@@ -8,6 +8,7 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 
+from kubedrill.cluster.firewall import blocked_targets
 from kubedrill.drill.judge import quorum
 from kubedrill.drill.judge.findings import controllers, failovers, flaws, lost_agents, omissions
 from kubedrill.drill.judge.limits import RECOVERY_TIME
@@ -15,7 +16,6 @@ from kubedrill.drill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
 from kubedrill.drill.judge.words import cell_sentences, notes, worst_outage
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.judge.words.requirement_sentences import describe_requirement, name_target
-from kubedrill.drill.results import blocked
 from kubedrill.drill.results.run import Requirement, Run
 
 
@@ -72,7 +72,7 @@ def _list_lines(run: Run) -> list[str]:
     """
     first, *others = _list_reasons(run)
     if run.rehearsal.blocked:
-        return [blocked.describe_names(run.rehearsal.blocked), first, *others]
+        return [blocked_targets.describe_names(run.rehearsal.blocked), first, *others]
     if run.verdict != "failed" or run.is_rehearsal or any(item.proven for item in list_unmet(run)):
         return [first, *others]
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 
+from kubedrill.cluster.firewall import blocked_targets
 from kubedrill.drill.judge import load, quorum
 from kubedrill.drill.judge.findings import (
     controllers,
@@ -24,7 +25,6 @@ from kubedrill.drill.report.summary import before, causes, limit_table, on_purpo
 from kubedrill.drill.report.summary.causes import CauseAndCure
 from kubedrill.drill.report.summary.model import EarlierRun, Grid, NextStep, RunSummary
 from kubedrill.drill.report.summary.stored import RunContext
-from kubedrill.drill.results import blocked
 from kubedrill.drill.results.run import Requirement, Run
 from kubedrill.system import formats
 
@@ -151,7 +151,7 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
     if run.rehearsal.blocked:
-        flags = blocked.format_flags(run.rehearsal.blocked)
+        flags = blocked_targets.format_flags(run.rehearsal.blocked)
         return [NextStep(f"only if the test may use that, add: {flags}")]
     if run.verdict == "failed" and run.rehearsal.by_cells:
         return [_FIX_AND_REPEAT if has_cause else READ_THE_LOGS]

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kubedrill.cluster.firewall import blocked
+from kubedrill.cluster.config.omission import RunOmission
+from kubedrill.cluster.firewall import blocked, blocked_targets
 from kubedrill.cluster.firewall.rules import Purpose
 from kubedrill.drill.judge.verdict import RunDoubt
-from kubedrill.drill.results import blocked as blocked_targets
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.system.errors import KubedrillError
 
 if TYPE_CHECKING:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
+from kubedrill.cluster.config.omission import RunOmission
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.cluster.nodes.base import ClusterNodes
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import requirements as rules
@@ -13,15 +15,7 @@ from kubedrill.drill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import Doubt
 from kubedrill.drill.judge.load import Excuse, HostLoad
-from kubedrill.drill.results.blocked import BlockedTarget
-from kubedrill.drill.results.run import (
-    DrillFigure,
-    Expectation,
-    FaultSpan,
-    Phase,
-    Requirement,
-    RunOmission,
-)
+from kubedrill.drill.results.run import DrillFigure, Expectation, FaultSpan, Phase, Requirement
 from kubedrill.drill.run.controllers.demands import ControllerDemands
 from kubedrill.drill.run.lab_parts import excusing
 from kubedrill.drill.run.lab_parts.waiter import Waiter

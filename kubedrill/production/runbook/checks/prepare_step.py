@@ -10,10 +10,10 @@ import contextlib
 import shlex
 from dataclasses import replace
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
 from kubedrill.drill.judge.verdict import Inconclusive
-from kubedrill.drill.results.run import RunOmission
 from kubedrill.drill.run.lab import Lab
 from kubedrill.production.runbook import loading, manifests, work
 from kubedrill.production.runbook.checks import wholeness

@@ -9,12 +9,13 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TypeVar
 
 from kubedrill.cluster.config import reach
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.nodes import node_clock
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.health import logs
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
-from kubedrill.drill.results.run import FaultSpan, RunOmission
+from kubedrill.drill.results.run import FaultSpan
 from kubedrill.drill.run.lab import Lab
 from kubedrill.production.runbook import (
     blocked,

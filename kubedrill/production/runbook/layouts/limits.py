@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Sequence
 
-from kubedrill.drill.results.run import RunOmission
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.production.runbook.inventory import InventoryNode, UserInventory
 from kubedrill.system.errors import InvalidSpec
 

@@ -10,11 +10,11 @@ from scripted_cluster import ScriptedCluster
 
 from kubedrill.apps.rehearsal.install import confinement
 from kubedrill.apps.rehearsal.judge import verdict
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget, describe
 from kubedrill.drill.judge.requirements import missed_expectation
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.stored import RunContext
-from kubedrill.drill.results.blocked import BlockedTarget, describe
 from kubedrill.drill.results.run import Requirement, Run
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.shell import Result

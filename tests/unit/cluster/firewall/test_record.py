@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.cluster.firewall import blocked, gaps
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget, describe
 from kubedrill.cluster.firewall.rules import Purpose
 from kubedrill.cluster.loading import spec_loader
-from kubedrill.drill.results.blocked import BlockedTarget, describe
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.shell import Result
 

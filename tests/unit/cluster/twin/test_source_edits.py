@@ -12,13 +12,14 @@ from unittest.mock import Mock
 import pytest
 from source_cluster import CONTROL_PLANE, RECORDED, SourceCluster
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.client import HOLLOW
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.twin.running import omissions
 from kubedrill.drill.judge.findings import omissions as weighing
 from kubedrill.drill.judge.verdict import Ending, judge
-from kubedrill.drill.results.run import Requirement, RunOmission
+from kubedrill.drill.results.run import Requirement
 from kubedrill.drill.run import settings
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.production.runbook.checks.settings_check import SettingsCheck

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge import requirements
 from kubedrill.drill.judge.findings import controllers, flaws, lost_agents, lost_settings, omissions
 from kubedrill.drill.judge.findings.controllers import ControllerRow, RestartCount
@@ -23,7 +24,6 @@ from kubedrill.drill.results.run import (
     RehearsalRecord,
     Requirement,
     Run,
-    RunOmission,
     Step,
 )
 

@@ -9,13 +9,14 @@ from pathlib import Path
 import pytest
 import report_demo
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import lost_settings, omissions
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.verdict import Ending, judge
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.stored import RunContext
 from kubedrill.drill.results import run_files
-from kubedrill.drill.results.run import Requirement, Run, RunOmission
+from kubedrill.drill.results.run import Requirement, Run
 
 OIDC = RunOmission("edit", "kube-apiserver:oidc-issuer-url", "an upgrade drops --oidc-issuer-url")
 KUBELETS = RunOmission("unread-kubelets", "unread:kubelets", "the kubelets' settings were not read")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.parts import NodePart
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import (
@@ -27,7 +28,6 @@ from kubedrill.drill.results.run import (
     Requirement,
     Run,
     RunInvocation,
-    RunOmission,
     RunSoftware,
     Step,
 )

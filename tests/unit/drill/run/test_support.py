@@ -16,6 +16,7 @@ from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host.docker.docker_host import DockerHost
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.up import UpResult
 from kubedrill.drill.faults.errors import Unsupported
 from kubedrill.drill.run import Scenario, pool, support
 from kubedrill.drill.run.pool import Pool
@@ -54,9 +55,9 @@ class Host:
         self.clusters[spec.name] = Cluster(spec, tuple(nodes), 6443)
         return self.clusters[spec.name]
 
-    def up(self, _: object, spec: ClusterSpec, *__: object, **___: object) -> Cluster:
+    def up(self, _: object, spec: ClusterSpec, *__: object, **___: object) -> UpResult:
         self.created.append(spec.name)
-        return self.add(spec)
+        return UpResult(self.add(spec))
 
 
 @pytest.fixture

@@ -14,9 +14,10 @@ import runbook_world as worlds
 from fake_node import Call, FakeNode
 from runbook_world import NEW, NEW_IMAGE, OLD, UPGRADE, RunbookWorld
 
+from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.probes import own_service
-from kubedrill.drill.results.run import FaultSpan, Phase, RunOmission
+from kubedrill.drill.results.run import FaultSpan, Phase
 from kubedrill.production.runbook import loading, manifests
 from kubedrill.production.runbook.checks.runbook_session import RunbookSession
 from kubedrill.production.runbook.inventory import InventoryNode

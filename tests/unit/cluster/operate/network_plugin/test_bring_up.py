@@ -42,7 +42,7 @@ def pool(monkeypatch: pytest.MonkeyPatch) -> Pool:
     monkeypatch.setattr(cluster, "local_platform", lambda _: platform)
     monkeypatch.setattr(cluster, "attach", lambda *_: users_cluster)
     monkeypatch.setattr(support, "list_missing_on_nodes", lambda *_: [])
-    monkeypatch.setattr(up, "up", Mock())
+    monkeypatch.setattr(up, "up", Mock(return_value=up.UpResult(Mock())))
     return Pool(fresh=True)
 
 
