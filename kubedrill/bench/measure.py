@@ -22,7 +22,7 @@ from kubedrill.bench.figures import (
     time_call,
 )
 from kubedrill.bench.user_commands import NAME, UserCommands
-from kubedrill.cluster.config import spec
+from kubedrill.cluster.config import value_types
 from kubedrill.cluster.config.versions import DEFAULT
 from kubedrill.cluster.host import cpu
 from kubedrill.cluster.images import build
@@ -81,7 +81,9 @@ _RUN_NAME = "RUN"
 def choose_groups(only: str) -> tuple[str, ...]:
     """Return the groups to measure: the one that `only` names, or the default ones if it is ''."""
     if only and only not in GROUPS:
-        raise InvalidSpec(f"there is no group of figures '{only}'{spec.did_you_mean(only, GROUPS)}")
+        raise InvalidSpec(
+            f"there is no group of figures '{only}'{value_types.did_you_mean(only, GROUPS)}"
+        )
     return (only,) if only else DEFAULT_GROUPS
 
 

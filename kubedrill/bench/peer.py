@@ -21,7 +21,7 @@ from kubedrill.bench.figures import (
     time_call,
 )
 from kubedrill.bench.user_commands import UserCommands
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.images import build
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.terminal.console import Console

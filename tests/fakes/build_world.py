@@ -16,7 +16,7 @@ from kubedrill.cluster.host.go import go_toolchain
 from kubedrill.cluster.images import build
 from kubedrill.cluster.images.builder import Builder
 from kubedrill.cluster.images.compiled import components, kubernetes_modules
-from kubedrill.cluster.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.images.nodes import base_layers, node_image, rootfs, store
 from kubedrill.cluster.images.nodes.bundle import Bundle
 from kubedrill.cluster.images.prebuilt import (
     conda_forge,
@@ -88,7 +88,7 @@ class Machine:
                 lambda _, __, part, ___: self._get(f"official {part.name}"),
             ),
             (node_image, "assemble", self._assemble),
-            (store, "collect_bases", lambda *_: {}),
+            (base_layers, "collect_bases", lambda *_: {}),
             (store, "find", lambda _, volume: self.stores.get(volume)),
             (store, "adopt", lambda *_: None),
             (Builder, "_fill", lambda builder, _: self._fill(builder)),

@@ -15,7 +15,7 @@ from kubedrill.apps.checkup.findings import (
     list_annotated_rules,
 )
 from kubedrill.apps.checkup.rules import RULES
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import annotations_of, namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory

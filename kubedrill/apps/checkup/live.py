@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.kube import namespaces
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import webhooks, workloads

@@ -17,7 +17,7 @@ from kubedrill.cluster.host.go import go_toolchain
 from kubedrill.cluster.images import digest
 from kubedrill.cluster.images.compiled import components
 from kubedrill.cluster.images.formats import oci
-from kubedrill.cluster.images.nodes import essentials, node_image, rootfs, store
+from kubedrill.cluster.images.nodes import base_layers, essentials, node_image, rootfs, store
 from kubedrill.cluster.images.nodes.bundle import Bundle
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.system import paths, shell
@@ -101,7 +101,7 @@ def ensure(
     provisioner = components.build(essentials.VOLUMES, compiler, say)
     images = [image for image in bundle.images.values() if belongs_in_node_image(image.name)]
     # The storage driver's helper image needs a few binaries, taken from the base image.
-    script_binaries = store.collect(docker, base_image, storage.HELPER_BINARIES)
+    script_binaries = base_layers.collect(docker, base_image, storage.HELPER_BINARIES)
     images += storage.describe_images(storage_driver, provisioner, script_binaries)
     with cache.locked_temporary_directory(paths.cache()) as directory:
         context = directory / "context.tar"

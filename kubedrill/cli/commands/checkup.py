@@ -14,7 +14,7 @@ from kubedrill.apps.checkup.fixes import patch_file
 from kubedrill.apps.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import require_one_cluster
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.access.kubeconfig import PREFIX
 from kubedrill.cluster.manifests.workloads import Inventory, Workload

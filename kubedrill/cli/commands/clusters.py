@@ -1,36 +1,34 @@
-"""The commands `up`, `exec`, `shell`, `kubeconfig` and `logs`: create a cluster and access it.
+"""The command `up`: make a spec of the flags, create the cluster, and say how to use it.
 
-Modules that `up` does not need are imported inside functions, so that `up` starts fast.
+Modules that `up` needs late or rarely are imported inside functions, so that `up` starts fast.
 """
 
 from __future__ import annotations
 
 import os
 import shlex
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from pydantic import BaseModel
 
+from kubedrill.cli.commands.access import print_export_command
 from kubedrill.cluster.config import reach, spec
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import kubectl
 from kubedrill.cluster.kube.access import kubeconfig as user_config
-from kubedrill.cluster.kube.access import kubeconfig_files
 from kubedrill.cluster.kube.environment import REAL, Environment
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.cluster.manifests import objects, omissions
-from kubedrill.cluster.nodes.base import Node, Provider
-from kubedrill.cluster.operate import cluster, fault_journals, publishing
+from kubedrill.cluster.nodes.base import Provider
+from kubedrill.cluster.operate import cluster, fault_journals
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.cluster.operate.health import logs as collecting
 from kubedrill.cluster.operate.up import up as bring_up
-from kubedrill.system import dry_run, live_line, shell
+from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
-from kubedrill.system.terminal.console import Console, raw, several
+from kubedrill.system.terminal.console import Console, several
 from kubedrill.system.terminal.hints import CLUSTER_VARIABLE, name_flag
 from kubedrill.system.terminal.terminal_text import printable
 
@@ -227,7 +225,7 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         if network_note:
             console.say(network_note)
     kubectl.link_into_virtualenv()
-    _print_export_command(console)
+    print_export_command(console)
     console.line()
     console.next_commands(
         ("kubectl get nodes", f"the context {user_config.PREFIX}{name} is current"),
@@ -236,13 +234,6 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         ("kubedrill course", "lessons, and broken clusters to repair"),
         (f"kubedrill down --name {name}", "delete it"),
     )
-
-
-def _print_export_command(console: Console) -> None:
-    """Print the command that corrects $KUBECONFIG, if the variable needs one."""
-    export = kubeconfig_files.build_export_command()
-    if export:
-        console.line(f"{export}    # kubectl does not expand ~")
 
 
 def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> ClusterSpec:
@@ -266,71 +257,6 @@ def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> Cl
 
 def _select_given_fields(model: BaseModel) -> dict[str, Any]:
     return {field: getattr(model, field) for field in model.model_fields_set}
-
-
-def execute(console: Console, name: str, node: str, command: str) -> int:
-    """Run a shell command in a node with this process's streams, and return its exit status.
-
-    The command gets a terminal only if all three standard streams are terminals, because a terminal
-    would alter piped data.
-    """
-    platform = cluster.local_platform(console)
-    has_terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
-    with live_line.suspended():
-        running_node = _find_running_node(platform, name, node)
-        dry_run.stop_before_change()
-        return running_node.attach(["bash", "-c", command], terminal=has_terminal)
-
-
-def open_shell(console: Console, name: str, node: str) -> int:
-    """Open a shell in a node, and return the shell's exit status.
-
-    If standard input is not a terminal, the shell reads commands from it.
-    """
-    platform = cluster.local_platform(console)
-    with live_line.suspended():
-        login = ["env", "--chdir=/root", "bash", "--login"]
-        running_node = _find_running_node(platform, name, node)
-        dry_run.stop_before_change()
-        return running_node.attach(login, terminal=shell.on_terminal(sys.stdin))
-
-
-def _find_running_node(platform: cluster.Platform, name: str, node: str) -> Node:
-    from kubedrill.cluster.operate import lifecycle
-
-    named_cluster = cluster.attach(platform.provider, name)
-    named_node = named_cluster.node(node)
-    lifecycle.require_running(named_cluster, [named_node])
-    return named_node
-
-
-def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
-    """Print the cluster's kubeconfig, or merge it into the user's kubeconfig file."""
-    platform = cluster.local_platform(console)
-    named_cluster = cluster.attach(platform.provider, name)
-    if merge:
-        admin_conf = named_cluster.admin_conf()
-        publishing.require_writable(name)
-        dry_run.stop_before_change()
-        path = publishing.add(name, admin_conf, named_cluster.server, named_cluster.proxy)
-        console.say(f"{path}: {user_config.PREFIX}{name} is the current context")
-        _print_export_command(console)
-    else:
-        raw(named_cluster.admin_conf())
-
-
-def logs(console: Console, name: str, out: str | None) -> None:
-    """Collect the logs of all nodes in the directory `out`, by default in a new one."""
-    platform = cluster.local_platform(console)
-    nodes = cluster.attach(platform.provider, name).nodes
-    # `log_folder` creates a directory, so a dry run must stop before it.
-    if not out:
-        dry_run.stop_before_change()
-    directory = Path(out) if out else cluster.log_folder(name)
-    problems = collecting.collect(nodes, directory)
-    for problem in problems:
-        console.say(f"missing: {problem}")
-    console.say(f"the logs are in {directory}")
 
 
 def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from pathlib import Path
 from kubedrill.bench.kind import image
 from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.cli.commands.remote_doctor import show_findings
-from kubedrill.cluster.config import spec
+from kubedrill.cluster.config import spec, value_types
 from kubedrill.cluster.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.cluster.host import doctor as examination
 from kubedrill.cluster.host import prerequisites
@@ -110,7 +110,7 @@ def setup(console: Console, provider: str) -> None:
     }
     if provider not in setups:
         raise InvalidSpec(
-            f"there is no provider '{provider}'{spec.did_you_mean(provider, [*setups])}"
+            f"there is no provider '{provider}'{value_types.did_you_mean(provider, [*setups])}"
         )
     for line in setups[provider]():
         console.say(line)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
-from kubedrill.cluster.config import spec
+from kubedrill.cluster.config import value_types
 from kubedrill.cluster.config.parts import fingerprint
 from kubedrill.cluster.operate import cluster, lifecycle
 from kubedrill.cluster.operate.health import outage
@@ -41,7 +41,7 @@ def components(
     """
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
-            f"there is no component '{component}'{spec.did_you_mean(component, inspect.NAMES)}",
+            f"there is no component '{component}'{value_types.did_you_mean(component, inspect.NAMES)}",
             todo=[f"see all components: kubedrill components{name_flag(name)}"],
         )
     platform = cluster.local_platform(console)

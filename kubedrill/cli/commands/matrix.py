@@ -11,7 +11,7 @@ from typing import Any
 from kubedrill.cli import drill_outlines
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.cluster.config import node_settings, versions
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.host import facts
 from kubedrill.cluster.host.vms import setup_vms
 from kubedrill.cluster.images import digest

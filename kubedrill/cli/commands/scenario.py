@@ -13,7 +13,7 @@ from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.drill_runs import launch, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.cluster.config import spec
+from kubedrill.cluster.config import value_types
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.drill.comparison import series
 from kubedrill.drill.results import outcomes
@@ -211,7 +211,9 @@ def _require_known_drills(
     todo = ["see all drills: kubedrill scenario --list", "or run all: kubedrill scenario --all"]
     unknown_names = [name for name in names if name not in drill_names]
     if unknown_names:
-        evidence = [f"'{name}'{spec.did_you_mean(name, drill_names)}" for name in unknown_names]
+        evidence = [
+            f"'{name}'{value_types.did_you_mean(name, drill_names)}" for name in unknown_names
+        ]
         raise InvalidSpec("there is no such drill", evidence=evidence, todo=todo)
     if not names and not everything:
         raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)

@@ -13,7 +13,8 @@ from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import scenario as command
 from kubedrill.cli.own_night import flags
 from kubedrill.cli.task import CommandTask
-from kubedrill.cluster.config.spec import ClusterSpec, did_you_mean
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.nightly.drill_file import DrillFile, FileEntry, FileProblem, FlagValue
 from kubedrill.drill.run import Scenario, discovery
 from kubedrill.drill.run import settings as cluster_settings

@@ -123,7 +123,6 @@ def up(
         kubedrill up --like production
         kubedrill up --config kubeadm-config.yaml --control-planes 3
     """
-    from kubedrill.cli.commands import clusters
 
     # These are fields of ClusterSpec. Their flags default to None, because any other default would
     # override the user's configuration file.
@@ -215,9 +214,9 @@ def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
         kubedrill exec worker-1 crictl ps -a
         kubedrill exec --name shop worker-1 "crictl ps | wc -l"
     """
-    from kubedrill.cli.commands import clusters
+    from kubedrill.cli.commands import access
 
-    return clusters.execute(console(), name, node, command)
+    return access.execute(console(), name, node, command)
 
 
 @task(
@@ -233,9 +232,9 @@ def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     Examples:
         kubedrill shell control-plane-1
     """
-    from kubedrill.cli.commands import clusters
+    from kubedrill.cli.commands import access
 
-    return clusters.open_shell(console(), name, node)
+    return access.open_shell(console(), name, node)
 
 
 @task(
@@ -257,9 +256,9 @@ def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
         kubedrill kubeconfig >lab.yaml
         kubedrill kubeconfig shop --merge
     """
-    from kubedrill.cli.commands import clusters
+    from kubedrill.cli.commands import access
 
-    clusters.kubeconfig(console(), name, merge=merge)
+    access.kubeconfig(console(), name, merge=merge)
 
 
 @task(
@@ -282,9 +281,9 @@ def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
     Examples:
         kubedrill logs --out logs
     """
-    from kubedrill.cli.commands import clusters
+    from kubedrill.cli.commands import access
 
-    clusters.logs(console(), name, out)
+    access.logs(console(), name, out)
 
 
 @task(

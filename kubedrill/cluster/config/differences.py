@@ -7,8 +7,50 @@ from typing import Any
 
 import yaml
 
+from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.config.spec_rules import ANY_VERSION
+
 # No file of kubeadm has these, or else a twin describes them in lines of their own.
 _NOT_OVERRIDES = ("name", "provider", "hostCluster", "vm", "controlPlanes", "workers", "network")
+_CHANGED_FILES_MESSAGE = "network: the values or manifests have other content than the cluster got"
+
+
+def list_differences(spec: ClusterSpec, stored: ClusterSpec) -> list[str]:
+    """Compare with the configuration of an existing cluster: 'workers: 2 now, 3 requested'."""
+    requested = spec.model_dump(by_alias=True)
+    existing = stored.model_dump(by_alias=True)
+    # Hide differences that do not matter to the user, by copying the existing value.
+    if _accepts_version(spec, stored):
+        requested["kubernetes"] = existing["kubernetes"]
+    for key in spec.nodes.keys() & stored.nodes.keys():
+        requested_kubelet = spec.nodes[key].kubernetes
+        existing_kubelet = stored.nodes[key].kubernetes
+        if not spec.nodes[key].has_own_kubelet:
+            continue
+        # Earlier releases stored 1.37.2 as 1.37.
+        if versions.parse(requested_kubelet, oldest=ANY_VERSION) == existing_kubelet:
+            requested["nodes"][key]["kubernetes"] = existing_kubelet
+    for key in (*spec.replaceable_subnets(), "loadBalancer", "reach"):
+        requested[key] = existing[key]
+
+    requested["imported"] = spec.imported.list_digests()
+    existing["imported"] = stored.imported.list_digests()
+    lines = describe_differences(existing, requested)
+    return [
+        _CHANGED_FILES_MESSAGE if line.startswith("network.digest:") else line for line in lines
+    ]
+
+
+def _accepts_version(spec: ClusterSpec, stored: ClusterSpec) -> bool:
+    wanted = spec.wanted_kubernetes()
+    if wanted in versions.FIXED:  # 'default' or 'previous': the user named no version
+        return True
+    # The same kubeadm file was used before. The cluster may run another version if the file's
+    # version was not available.
+    if spec.imported.kubernetes and spec.imported.kubernetes == stored.imported.kubernetes:
+        return True
+    return versions.covers(wanted, stored.version())
 
 
 def describe_differences(now: Any, requested: Any, path: str = "") -> Iterator[str]:

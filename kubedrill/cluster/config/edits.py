@@ -9,7 +9,8 @@ from typing import Annotated, Any, Literal, NamedTuple
 
 from pydantic import Field, model_validator
 
-from kubedrill.cluster.config import production, quantities
+from kubedrill.cluster.config import quantities
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.node_settings import Frozen
 from kubedrill.cluster.config.value_types import Truth, as_text
 from kubedrill.system import redaction

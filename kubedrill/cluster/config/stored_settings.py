@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.edits import KUBELET, LEFT_OUT
 
 # What `edits.describe_all` wrote before an edit's value.

@@ -13,7 +13,7 @@ from kubedrill.cluster.config.parts import COMPILED, DEBIAN, OFFICIAL, NodePart,
 from kubedrill.cluster.host.go import go_toolchain
 from kubedrill.cluster.images.compiled import components
 from kubedrill.cluster.images.formats import oci
-from kubedrill.cluster.images.nodes import bootstrap_objects, essentials, rootfs, store
+from kubedrill.cluster.images.nodes import base_layers, bootstrap_objects, essentials, rootfs, store
 from kubedrill.cluster.images.nodes import node_image as node_images
 from kubedrill.cluster.images.nodes.bundle import Bundle
 from kubedrill.cluster.images.prebuilt import conda_forge, debian_programs, official_downloads
@@ -117,7 +117,7 @@ class Builder:
         """Fetch or compile all parts, and return the contents of the image store."""
         base, directories = self._fetch_and_compile()
         version = versions.kubernetes_version(self.kubernetes)
-        base_layers = self._base_layers or store.collect_bases(self.docker, base)
+        base_layers = self._base_layers or base_layers.collect_bases(self.docker, base)
         kubernetes_origin = parts.origin(self.parts, parts.KUBERNETES)
         if kubernetes_origin == OFFICIAL:
             return self._official_contents(version, directories, base_layers)
@@ -266,7 +266,7 @@ class Builder:
         if base.result() and not self._base_layers:
             # Ignore a failure here: `contents` tries again, and reports the error.
             with contextlib.suppress(*FAILURES):
-                self._base_layers = store.collect_bases(self.docker, base.result())
+                self._base_layers = base_layers.collect_bases(self.docker, base.result())
 
     def _assemble_node_image(self, base: Future[str], fetches: Sequence[Future[None]]) -> None:
         """Build the node image once the base and its downloads are there, unless a part failed."""

@@ -9,7 +9,7 @@ import re
 import shlex
 from collections.abc import Sequence
 
-from kubedrill.cluster.config.spec import MAX_NAME
+from kubedrill.cluster.config.value_types import MAX_NAME
 from kubedrill.cluster.kube.environment import REAL, Environment
 from kubedrill.cluster.nodes.base import Checkpoint, CheckpointStore, Provider
 from kubedrill.cluster.nodes.metadata import require_no_unfinished_restore

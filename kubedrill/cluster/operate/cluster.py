@@ -10,7 +10,8 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from kubedrill.cluster.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
-from kubedrill.cluster.config.spec import ClusterSpec, valid_name
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.config.value_types import valid_name
 from kubedrill.cluster.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.cluster.kube import network
 from kubedrill.cluster.kube.access import kubeconfig, kubeconfig_files

@@ -10,7 +10,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.system.errors import InvalidSpec
 
 Cell = Mapping[str, Any]

@@ -11,7 +11,8 @@ from typing import Any
 
 from kubedrill.cluster.config import config_file, foreign
 from kubedrill.cluster.config.differences import describe_overrides
-from kubedrill.cluster.config.spec import ClusterSpec, did_you_mean, key_of
+from kubedrill.cluster.config.spec import ClusterSpec, key_of
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.loading.spec_loader import merge as merge
 from kubedrill.cluster.twin.saved import twin_directory, twin_edits, twin_settings

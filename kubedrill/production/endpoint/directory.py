@@ -8,7 +8,7 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.production.endpoint.parts import SetUpParts, advise_rendered_file, list_node_words
 from kubedrill.production.endpoint.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.system.documents import reading

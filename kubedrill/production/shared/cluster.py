@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill.cluster.config.spec import MAX_NAME, ClusterSpec
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.config.value_types import MAX_NAME
 from kubedrill.cluster.host import kubectl
 from kubedrill.cluster.kube.client import ApiForbidden, Kube
 from kubedrill.cluster.nodes.base import Role, State

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import yaml
 
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.host import kubectl
 from kubedrill.cluster.host import proxy as proxies
 from kubedrill.cluster.kube.access import kubeconfig, kubeconfig_files, kubeconfig_values

@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.foreign import kind, kubeadm
 from kubedrill.cluster.config.value_types import as_arguments, as_text
 from kubedrill.cluster.twin.components import node_agents

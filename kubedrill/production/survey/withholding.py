@@ -1,6 +1,6 @@
 """Withhold each setting of the source that names one of its own hosts.
 
-`cluster/config/production.py` knows a server only by its form, which a bare name lacks, as in
+`cluster/config/adapting/production.py` knows a server only by its form, which a bare name lacks, as in
 etcd's --peer-cert-allowed-cn. If such a setting stayed, `exit_check.py` would refuse the twin.
 """
 
@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.edits import Edit
 from kubedrill.cluster.config.spec import DOMAIN
 from kubedrill.cluster.twin.saved.source_addresses import (

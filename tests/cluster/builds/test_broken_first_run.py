@@ -22,7 +22,7 @@ from kubedrill.cluster.config import parts, versions
 from kubedrill.cluster.host.docker import base_images
 from kubedrill.cluster.images import build
 from kubedrill.cluster.images.formats import oci
-from kubedrill.cluster.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.images.nodes import base_layers, node_image, rootfs
 from kubedrill.cluster.images.prebuilt import official_downloads
 from kubedrill.cluster.kube.client import Kube
 from kubedrill.cluster.loading import spec_loader
@@ -128,7 +128,7 @@ def world(
     build.ensure(engine, VERSION, place.missing, print, build.CONDA_FORGE)
     official_sites.make(root, engine, VERSION)
     suite = rootfs.choose()
-    with_shell = store.collect(engine, node_image.rootfs_image(suite), ["sh", "grep", "rm"])
+    with_shell = base_layers.collect(engine, node_image.rootfs_image(suite), ["sh", "grep", "rm"])
     # Containers reach this machine on Docker's bridge. Docker itself allows HTTP on loopback.
     (bridge,) = json.loads(shell.run(["ip", "-json", "-4", "address", "show", "docker0"]).stdout)
     with (

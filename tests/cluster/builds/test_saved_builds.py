@@ -22,7 +22,7 @@ from kubedrill.cluster.host import facts
 from kubedrill.cluster.images import build
 from kubedrill.cluster.images.build import Built
 from kubedrill.cluster.images.formats import oci, push
-from kubedrill.cluster.images.nodes import store
+from kubedrill.cluster.images.nodes import base_layers
 from kubedrill.cluster.images.saved import loaded, loading, saved_build, saved_location, saving
 from kubedrill.cluster.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
@@ -152,7 +152,7 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
         "",
     )
     node = node or build.ensure(engine, versions.DEFAULT, place.missing, print).node_image
-    (directory / "files.tar").write_bytes(store.collect(engine, node, PROGRAMS))
+    (directory / "files.tar").write_bytes(base_layers.collect(engine, node, PROGRAMS))
     texts = {
         "etc/apt/sources.list": f"deb https://me:{SECRET}@mirror.example/debian bookworm main\n",
         "etc/apt/apt.conf.d/proxy": f'Acquire::http::Proxy "http://me:{SECRET}@proxy.example";\n',

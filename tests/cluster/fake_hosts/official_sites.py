@@ -25,7 +25,7 @@ from kubedrill.cluster.images.builder import Builder
 from kubedrill.cluster.images.compiled import components
 from kubedrill.cluster.images.formats import oci
 from kubedrill.cluster.images.formats.push import Reference
-from kubedrill.cluster.images.nodes import essentials, metallb, rootfs, store
+from kubedrill.cluster.images.nodes import base_layers, essentials, metallb, rootfs, store
 from kubedrill.cluster.images.prebuilt import pinned
 from kubedrill.cluster.images.selection import sources
 from kubedrill.cluster.nodes.docker.docker_client import Docker
@@ -83,8 +83,8 @@ def make(root: Path, engine: Docker, kubernetes: str, source: str = sources.COND
     _write_cni_plugins(root, _files(folders[parts.CNI]))
     _write_etcd(root, f"v{etcd_tag.rpartition('-')[0]}", _files(folders[parts.ETCD]))
     # The official runc needs no newer library than nodes have. Neither does that of the base.
-    _write_runc(root, store.collect(engine, base, ["runc"]))
-    tools = store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])
+    _write_runc(root, base_layers.collect(engine, base, ["runc"]))
+    tools = base_layers.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])
     by_path = {Reference.of(image.name).path: image for image in images}
     if str(recorded.etcd_tag).startswith("3.5.") and not etcd_tag.startswith("3.5."):
         by_path["etcd"] = _as_new_etcd(by_path["etcd"], tools, root / "etcd.sh")

@@ -19,7 +19,7 @@ from workload import kubectl
 
 from kubedrill.cli.commands import operations
 from kubedrill.cluster.config.node_paths import LOADED_IMAGES
-from kubedrill.cluster.images.nodes import store
+from kubedrill.cluster.images.nodes import base_layers
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate import checkpoints, cluster
 from kubedrill.cluster.operate.cluster import Cluster, Platform
@@ -46,7 +46,7 @@ def shell_layer(lab: Cluster, place: Platform) -> list[Entry]:
     image = place.docker.inspect_container(lab.node("worker-1").name)["Image"]
     entries = {"salt": entry("salt", data=os.urandom(8))}
     with tarfile.open(
-        fileobj=io.BytesIO(store.collect(place.docker, image, ("sh", "cat", "sleep")))
+        fileobj=io.BytesIO(base_layers.collect(place.docker, image, ("sh", "cat", "sleep")))
     ) as tar:
         for member in tar:
             content = tar.extractfile(member) if member.isreg() else None

@@ -11,7 +11,7 @@ from kubedrill.cluster.host.go import go_toolchain
 from kubedrill.cluster.images.compiled import components
 from kubedrill.cluster.images.compiled.components import GoComponent
 from kubedrill.cluster.images.formats import oci
-from kubedrill.cluster.images.nodes import node_image, rootfs, store
+from kubedrill.cluster.images.nodes import base_layers, node_image, rootfs
 from kubedrill.cluster.operate.cluster import Platform
 from kubedrill.system import shell
 
@@ -47,7 +47,7 @@ def build_image(place: Platform, name: str, directory: Path) -> oci.Image:
         / "flanneld",
     }
     base = node_image.ensure_rootfs(place.docker, rootfs.choose(), print)
-    layer = store.collect(place.docker, base, [*store.FIREWALL, "cp"])
+    layer = base_layers.collect(place.docker, base, [*base_layers.FIREWALL, "cp"])
     return oci.Image(name, programs, base=layer)
 
 

@@ -135,7 +135,7 @@ class TestImage:
         fake_shell.answer(monkeypatch, {"go mod download": Result(0, fetched, "")})
         monkeypatch.setattr(image.components, "build", lambda *_: file.parent)
         monkeypatch.setattr(image.node_image, "ensure_rootfs", lambda *_: "rootfs:1")
-        monkeypatch.setattr(image.store, "collect", lambda *_: b"a shell")
+        monkeypatch.setattr(image.base_layers, "collect", lambda *_: b"a shell")
         modes: dict[str, int] = {}
 
         def build_image(context: IO[bytes], tag: str, arguments: dict[str, str]) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kubedrill.cli.commands import clusters
+from kubedrill.cli.commands import access
 from kubedrill.cluster.operate import cluster, lifecycle
 from kubedrill.system import shell
 from kubedrill.system.terminal.console import Console
@@ -52,8 +52,8 @@ def test_a_command_in_a_node_gets_a_terminal_only_where_all_is_one(
     for name, terminal in zip(("stdin", "stdout", "stderr"), terminals, strict=True):
         monkeypatch.setattr(sys, name, Screen(terminal))
     statuses = (
-        clusters.execute(console, "lab", "worker-1", "ls"),
-        clusters.open_shell(console, "lab", "worker-1"),
+        access.execute(console, "lab", "worker-1", "ls"),
+        access.open_shell(console, "lab", "worker-1"),
     )
     monkeypatch.undo()
     assert statuses == (7, 7)

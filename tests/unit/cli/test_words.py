@@ -13,7 +13,7 @@ from invoke.collection import Collection
 from invoke.program import Program
 
 from kubedrill.cli import main, tasks
-from kubedrill.cli.commands import clusters, inspect, operations, scenario, status
+from kubedrill.cli.commands import access, inspect, operations, scenario, status
 from kubedrill.system import paths, shell
 
 
@@ -46,7 +46,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
     """
     asked: list[tuple[Any, ...]] = []
     for module, names in (
-        (clusters, ("execute", "open_shell")),
+        (access, ("execute", "open_shell")),
         (status, ("status",)),
         (operations, ("load", "remove_node")),
         (inspect, ("components",)),

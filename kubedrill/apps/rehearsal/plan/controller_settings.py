@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.run.controllers.demands import DEFAULT_LIMIT_SECONDS
 from kubedrill.drill.run.measure import duration
 from kubedrill.system.errors import InvalidSpec

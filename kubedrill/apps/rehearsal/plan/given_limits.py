@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from kubedrill.apps.rehearsal.evidence import GivenLimit
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.findings.controllers import ControllerRow, ReactionTime

@@ -12,7 +12,7 @@ from kubedrill.apps.rehearsal.plan import service_probes
 from kubedrill.apps.rehearsal.plan.given_limits import ALL_ROWS
 from kubedrill.apps.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.cluster.config.omission import RunOmission
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
 from kubedrill.drill.probes import own_service

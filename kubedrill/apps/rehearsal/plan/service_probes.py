@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.cluster.config.spec import did_you_mean
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import ports
 from kubedrill.cluster.manifests.metadata import namespaced_name

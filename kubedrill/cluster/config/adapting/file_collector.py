@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from kubedrill.cluster.config import file_kinds, node_paths, production
-from kubedrill.cluster.config.adapting import dependencies, encryption_keys, patches
+from kubedrill.cluster.config import file_kinds, node_paths
+from kubedrill.cluster.config.adapting import dependencies, encryption_keys, patches, production
 from kubedrill.cluster.config.adapting.dependencies import SettingName
 from kubedrill.cluster.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.cluster.config.config_file import ConfigFile

@@ -11,7 +11,8 @@ import json
 import re
 from typing import Any
 
-from kubedrill.cluster.config import file_kinds, production, versions
+from kubedrill.cluster.config import file_kinds, versions
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.foreign import kind
 from kubedrill.cluster.config.foreign.translation import (
     Keys,

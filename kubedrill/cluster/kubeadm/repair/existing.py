@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.components.etcd import forget_member
 from kubedrill.cluster.kubeadm import kubeadm_config
@@ -161,7 +162,7 @@ def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> N
 
 
 def _require_same_settings(spec: ClusterSpec, stored_spec: ClusterSpec) -> None:
-    differences = spec.differences(stored_spec)
+    differences = list_differences(spec, stored_spec)
     if differences:
         raise InvalidSpec(
             f"a cluster '{spec.name}' already exists with other settings; nothing was changed",

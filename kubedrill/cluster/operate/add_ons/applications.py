@@ -16,7 +16,7 @@ from kubedrill.cluster.host import cache, processor
 from kubedrill.cluster.images import build
 from kubedrill.cluster.images.compiled import components
 from kubedrill.cluster.images.formats import oci
-from kubedrill.cluster.images.nodes import essentials, metallb, store
+from kubedrill.cluster.images.nodes import base_layers, essentials, metallb
 from kubedrill.cluster.kube.client import ApiUnavailable
 from kubedrill.cluster.kube.components import storage
 from kubedrill.cluster.kube.components.metallb import NAMESPACE, metallb_manifest, pool_manifest
@@ -333,7 +333,7 @@ def _send_essentials(
     volumes, policies = (components.build(part, compiler, console.say) for part in essentials.PARTS)
     rootfs_image = build.ensure_base(docker, console.say)
     # The NetworkPolicy enforcer needs a base layer with iptables.
-    firewall_layer = store.collect(docker, rootfs_image, store.FIREWALL)
+    firewall_layer = base_layers.collect(docker, rootfs_image, base_layers.FIREWALL)
     with (
         console.step("images for volumes and network policies"),
         cache.locked_temporary_directory(paths.cache()) as directory,

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.edits import KUBELET, Edit, SettingKey
 from kubedrill.cluster.config.quantities import parse_quantity
 from kubedrill.cluster.twin.components import node_agents, static_pods

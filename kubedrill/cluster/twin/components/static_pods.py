@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.edits import SettingKey
 from kubedrill.cluster.config.value_types import as_arguments, as_text
 from kubedrill.cluster.kube.components.static_manifest import list_words, parse_flags

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
 from kubedrill.system.errors import InvalidSpec
 
 # These plugins need no file, name no host, and are in every build of CoreDNS.

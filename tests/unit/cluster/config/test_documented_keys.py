@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kubedrill.cluster.config import spec
+from kubedrill.cluster.config import spec, spec_rules
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.system import paths
 
@@ -55,7 +55,7 @@ VALUES: dict[str, dict[str, Any]] = {
     "flannelBackend": {"vxlan": "vxlan", "host-gw": "host-gw"},
     "loadBalancer": {"true": True, "false": False, "yes": True, "'True'": True},
     "featureGates": {"{ContextualLogging: true}": {"ContextualLogging": True}},
-    "extraArgs": {f"{{{one}: {{v: 4}}}}": {one: {"v": "4"}} for one in spec.COMPONENTS},
+    "extraArgs": {f"{{{one}: {{v: 4}}}}": {one: {"v": "4"}} for one in spec_rules.COMPONENTS},
     "extraVolumes": {"{scheduler: []}": {"scheduler": []}},
     "patches": {},  # they need files: test_kubeadm_files.py
     "vm": {

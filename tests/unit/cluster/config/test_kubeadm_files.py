@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill.cluster.config import production
+from kubedrill.cluster.config.adapting import production
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.network import POOL, Addresses
 from kubedrill.cluster.kubeadm import kubeadm_config
@@ -121,9 +122,9 @@ def test_a_changed_file_makes_another_cluster_and_a_moved_line_does_not(tmp_path
     file, existing = directory / HARDENED.name, ClusterSpec.from_json(load(HARDENED, {}).to_json())
     existing = existing.with_version("v1.34.3")
     file.write_text("\n" + file.read_text())
-    assert load(file, {}).differences(existing) == []
+    assert list_differences(load(file, {}), existing) == []
     (directory / "audit.yaml").write_text("rules: []")
-    (difference,) = load(file, {}).differences(existing)
+    (difference,) = list_differences(load(file, {}), existing)
     assert "audit.yaml" in difference
 
 

@@ -14,6 +14,7 @@ import yaml
 from bringup_world import MACHINE, MADE
 
 from kubedrill.cluster.config import ipv6
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.node_settings import ZONE, NodeSettings
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.network import Addresses
@@ -205,9 +206,9 @@ def test_a_refused_change_names_the_one_setting() -> None:
     small, large = (
         spec_of(nodes={"worker": {"cpus": 2, "memory": size}}) for size in ("1Gi", "1500Mi")
     )
-    assert large.differences(small) == ["nodes.worker.memory: 1Gi now, 1500Mi requested"]
+    assert list_differences(large, small) == ["nodes.worker.memory: 1Gi now, 1500Mi requested"]
     labelled = spec_of(nodes={"worker": {"labels": {"a": ""}}})
-    assert labelled.differences(spec_of()) == [
+    assert list_differences(labelled, spec_of()) == [
         "nodes.worker.labels.a: not set now, empty requested"
     ]
 

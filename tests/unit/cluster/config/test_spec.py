@@ -10,7 +10,8 @@ import pydantic
 import pytest
 from seeds import seeds
 
-from kubedrill.cluster.config import spec, versions
+from kubedrill.cluster.config import value_types, versions
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.node_settings import NodeSettings
 from kubedrill.cluster.config.spec import ClusterSpec, load_mapping
 from kubedrill.cluster.kubeadm import component_flags
@@ -579,11 +580,11 @@ def test_json_of_something_else_is_refused(text: str) -> None:
 def test_differences() -> None:
     there = load_mapping({"workers": 2, "proxyMode": "iptables"}, source="a")
     wanted = load_mapping({"workers": 3, "proxyMode": "nftables"}, source="a")
-    assert wanted.differences(there) == [
+    assert list_differences(wanted, there) == [
         "workers: 2 now, 3 requested",
         "proxyMode: iptables now, nftables requested",
     ]
-    assert wanted.differences(wanted) == []
+    assert list_differences(wanted, wanted) == []
 
 
 @pytest.mark.parametrize(
@@ -594,4 +595,4 @@ def test_differences() -> None:
     ],
 )
 def test_nearest(word: str, known: tuple[str, ...], hint: str) -> None:
-    assert spec.did_you_mean(word, known) == hint
+    assert value_types.did_you_mean(word, known) == hint

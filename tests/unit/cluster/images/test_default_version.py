@@ -8,6 +8,7 @@ import pytest
 from build_world import Machine
 
 from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.versions import DEFAULT
 from kubedrill.cluster.images.saved import loaded
 from kubedrill.cluster.kubeadm.repair import existing
@@ -116,15 +117,15 @@ def test_support_ends_after_its_last_day() -> None:
 def test_an_existing_cluster_is_accepted_as_it_is(there: str) -> None:
     cluster = spec_loader.load(None, {}).with_version(there)
     for written in (None, there, versions.minor_of(there)):
-        assert spec_loader.load(None, {"kubernetes": written}).differences(cluster) == []
-    assert spec_loader.load(None, {"kubernetes": "1.37.1"}).differences(cluster) != []
+        assert list_differences(spec_loader.load(None, {"kubernetes": written}), cluster) == []
+    assert list_differences(spec_loader.load(None, {"kubernetes": "1.37.1"}), cluster) != []
     assert versions.exact(cluster.kubernetes) == there.removeprefix("v")
 
 
 def test_a_worker_that_an_earlier_release_stored_is_accepted() -> None:
     stored = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": "1.37"}}})
     asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": PINNED}}})
-    assert asked.differences(stored.with_version(PINNED)) == []
+    assert list_differences(asked, stored.with_version(PINNED)) == []
 
 
 def test_an_upgrade_to_the_pinned_patch_gets_no_other() -> None:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.spec import ClusterSpec, load_mapping
 from kubedrill.cluster.kube import subnets
 from kubedrill.system.errors import InvalidSpec, KubedrillError
@@ -81,8 +82,8 @@ def test_a_name_server_in_a_chosen_subnet_is_refused() -> None:
 def test_a_cluster_whose_subnets_were_chosen_for_it_is_the_one_asked_for() -> None:
     there = subnets.apply_replacements(spec(), subnets.find_clashes(spec(), networks(*COMPANY), []))
     again = ClusterSpec.from_json(there.to_json())
-    assert spec().differences(again) == []
-    assert spec(podSubnet="10.244.0.0/16").differences(again) == [
+    assert list_differences(spec(), again) == []
+    assert list_differences(spec(podSubnet="10.244.0.0/16"), again) == [
         f"podSubnet: {again.pod_subnet} now, 10.244.0.0/16 requested"
     ]
 

@@ -17,7 +17,7 @@ import whole_world
 from fake_node import Call, FakeNode
 from whole_world import World, whole_as_of
 
-from kubedrill.cli.commands import clusters, inspect, operations
+from kubedrill.cli.commands import access, inspect, operations
 from kubedrill.cli.commands import status as status_command
 from kubedrill.cluster.operate import lifecycle
 from kubedrill.cluster.operate.container_images import load, registry
@@ -419,8 +419,8 @@ class TestTasks:
     def test_other_tasks_say_what_to_do(self, world: World, off: Any, back: str) -> None:
         off(Console(), "lab")
         for task in (
-            lambda: clusters.execute(Console(), "lab", "worker-1", "true"),
-            lambda: clusters.open_shell(Console(), "lab", "worker-1"),
+            lambda: access.execute(Console(), "lab", "worker-1", "true"),
+            lambda: access.open_shell(Console(), "lab", "worker-1"),
             lambda: operations.load(Console(), "lab", "an-image", registry=False),
             lambda: operations.run_registry(Console(), "lab", "", ""),
             lambda: inspect.addons(Console(), "lab", remove=False),

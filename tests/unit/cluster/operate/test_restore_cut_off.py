@@ -12,7 +12,7 @@ import whole_world
 from fake_kubernetes import ADMIN
 from whole_world import World
 
-from kubedrill.cli.commands import clusters, operations
+from kubedrill.cli.commands import access, operations
 from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.nodes import record
 from kubedrill.cluster.nodes.base import NodeSpec
@@ -67,7 +67,7 @@ class TestHalf:
             lambda: operations.remove_node(Console(), "worker-2", "lab"),
             lambda: operations.upgrade(Console(), "1.37", "lab"),
             lambda: operations.checkpoint(Console(), "other", "lab", listing=False, remove=""),
-            lambda: clusters.execute(Console(), "lab", "load-balancer", "true"),
+            lambda: access.execute(Console(), "lab", "load-balancer", "true"),
         ],
         ids=["start", "add-node", "remove-node", "upgrade", "checkpoint", "exec"],
     )

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from source_cluster import SourceCluster
 
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.drill.results import history
@@ -70,8 +71,8 @@ def test_edits_are_stored_and_tell_clusters_apart(source: SourceCluster, tmp_pat
     edited = source.twin(tmp_path / "edited")
     stored = ClusterSpec.from_json(edited.with_version("v1.34.3").to_json())
     assert stored.imported.edits == edited.imported.edits
-    assert edited.differences(stored) == []
-    assert "edits.worker-1" in str(edited.differences(plain))
+    assert list_differences(edited, stored) == []
+    assert "edits.worker-1" in str(list_differences(edited, plain))
     assert history.kind_of_cluster(edited) != history.kind_of_cluster(plain)
 
 

@@ -12,6 +12,7 @@ from unittest.mock import Mock
 import pytest
 from source_cluster import CONTROL_PLANE, RECORDED, SourceCluster
 
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.client import HOLLOW
@@ -336,8 +337,8 @@ def test_a_kept_twin_remembers_what_it_lacks(source: SourceCluster, tmp_path: Pa
     kept = ClusterSpec.from_json(spec.to_json())
     assert Upgrade(kept).judge() == ("failed", [OIDC_NAME])
     assert "planted" not in json.dumps(json.loads(spec.to_json())["imported"]["lacking"])
-    assert spec.differences(kept) == []
-    assert OIDC_NAME in str(spec.differences(plain))
+    assert list_differences(spec, kept) == []
+    assert OIDC_NAME in str(list_differences(spec, plain))
 
 
 def test_the_lines_of_an_earlier_release_count() -> None:

@@ -16,6 +16,7 @@ import pytest
 from kubedrill.apps.rehearsal import evidence
 from kubedrill.apps.rehearsal.plan.given_limits import read_baseline
 from kubedrill.cli.commands import matrix_night
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.parts import fingerprint
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.loading.spec_loader import load
@@ -79,7 +80,7 @@ def test_a_cluster(stored: Path, name: str) -> None:
 def test_a_saved_twin_gives_the_cluster_that_it_gave(stored: Path) -> None:
     kept = record.read(read_json(stored / "clusters.json")["twin"]).spec
     assert kept.imported.source_nodes == {"controlPlanes": 3}
-    assert load(stored / "twin", {"controlPlanes": 1}).differences(kept) == []
+    assert list_differences(load(stored / "twin", {"controlPlanes": 1}), kept) == []
     assert load(stored / "twin", {}).imported.unchanged
 
 

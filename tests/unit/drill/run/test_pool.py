@@ -16,7 +16,8 @@ from typing import Any
 import loading
 import pytest
 
-from kubedrill.cluster.config.spec import ClusterSpec, valid_name
+from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.config.value_types import valid_name
 from kubedrill.cluster.kube.client import ApiUnavailable
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.operate.cluster import Cluster

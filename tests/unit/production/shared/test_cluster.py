@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from remote_world import KUBECONFIG, SERVER, FakeLogin
 
-from kubedrill.cluster.config.spec import valid_name
+from kubedrill.cluster.config.value_types import valid_name
 from kubedrill.cluster.kube.client import ApiForbidden, ApiUnavailable, NodeSnapshot
 from kubedrill.production.shared import cluster
 from kubedrill.production.shared.login import Login

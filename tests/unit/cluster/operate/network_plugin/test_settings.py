@@ -15,6 +15,7 @@ import pytest
 import yaml
 from source_cluster import SourceCluster
 
+from kubedrill.cluster.config.differences import list_differences
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.network import Addresses
 from kubedrill.cluster.kubeadm import init_phases, kubeadm_config
@@ -70,9 +71,9 @@ def test_paths_begin_at_the_file_and_survive_storing(directory: Path) -> None:
 def test_a_cluster_with_other_values_differs(directory: Path) -> None:
     text = "network: {chart: net, values: values.yaml}"
     there = load(directory, text).with_version("v1.34.3")
-    assert load(directory, text).differences(there) == []
+    assert list_differences(load(directory, text), there) == []
     (directory / "values.yaml").write_text("k8sServiceHost: auto")
-    (difference,) = load(directory, text).differences(there)
+    (difference,) = list_differences(load(directory, text), there)
     assert difference == "network: the values or manifests have other content than the cluster got"
 
 
