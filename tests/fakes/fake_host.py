@@ -17,7 +17,7 @@ from kubedrill.cluster.images.build import Built
 from kubedrill.cluster.images.nodes.store import Store
 from kubedrill.cluster.kube.environment import Environment
 from kubedrill.cluster.operate import cluster, surroundings
-from kubedrill.cluster.operate.node_builds import NodeBuilds
+from kubedrill.cluster.operate.cluster import NodeBuilds
 from kubedrill.system import dry_run
 
 STORE = Store("a-store", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())

@@ -13,7 +13,6 @@ import yaml
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.access.rbac import rule, service_account_with_role
-from kubedrill.cluster.kube.go_yaml import NEEDS_QUOTES
 from kubedrill.cluster.kube.subnets import POOL as POOL
 
 if TYPE_CHECKING or not hasattr(yaml, "CSafeDumper"):
@@ -35,6 +34,14 @@ FLANNEL_HEALTH = 8081
 _FLANNEL_LABELS = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
 # The last octet of a node's address is its role's offset plus its number: .101 for worker-1.
 _ADDRESS_OFFSETS = {"control-plane": 10, "etcd": 20, "worker": 100}
+
+# Go's YAML parser reads some unquoted words as numbers or booleans, whereas PyYAML regards them as
+# strings and writes them without quotes. kubectl and kubeadm would then refuse the whole file.
+_GO_BOOLEAN = r"[yYnN]"
+_GO_FLOAT = r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)[eE][-+]?[0-9]+"  # 1e-3, .5e3
+_GO_OCTAL = r"[-+]?0o[0-7]+"  # 0o17
+# See resolve() in sigs.k8s.io/yaml/goyaml.v2
+_NEEDS_QUOTES = re.compile(f"{_GO_BOOLEAN}|{_GO_FLOAT}|{_GO_OCTAL}")
 
 
 def etcd_client(address: str) -> str:
@@ -229,5 +236,7 @@ class _DumperWithoutAnchors(SafeDumper):
 # quotes any string that resolves to another type, so declare these to be floats. The last argument
 # lists their possible first characters.
 _DumperWithoutAnchors.add_implicit_resolver(
-    "tag:yaml.org,2002:float", re.compile(f"(?:{NEEDS_QUOTES.pattern})$"), list("yYnN-+.0123456789")
+    "tag:yaml.org,2002:float",
+    re.compile(f"(?:{_NEEDS_QUOTES.pattern})$"),
+    list("yYnN-+.0123456789"),
 )

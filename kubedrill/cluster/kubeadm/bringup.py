@@ -20,13 +20,7 @@ from kubedrill.cluster.kubeadm.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.cluster.kubeadm.kubeadm import run_kubeadm
 from kubedrill.cluster.kubeadm.node_specs import BALANCER, NodeImages
 from kubedrill.cluster.kubeadm.repair import deleted_nodes, losses
-from kubedrill.cluster.kubeadm.steps import (
-    before_joins,
-    confinement,
-    node_boot,
-    plugin_readiness,
-    user_settings,
-)
+from kubedrill.cluster.kubeadm.steps import before_joins, node_boot, plugin_readiness, user_settings
 from kubedrill.cluster.kubeadm.steps.first_control_plane import (
     FirstControlPlane,
     StartingCluster,
@@ -535,7 +529,7 @@ class BringUp:
         else:
             published_port = self.api_port if self.api_host == "127.0.0.1" else None
             node = node_boot.create_node(self._context, key, self.images, published_port)
-        confinement.confine(self._context, node)
+        node_boot.confine(self._context, node)
         return node
 
     def _prepare_bare_node(self, node: Node, key: str) -> None:

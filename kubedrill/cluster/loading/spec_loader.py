@@ -12,11 +12,22 @@ from kubedrill.cluster.config.component_settings import Imported
 from kubedrill.cluster.config.config_file import ConfigFile
 from kubedrill.cluster.config.differences import describe_overrides
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
+from kubedrill.cluster.config.quantities import parse_duration
 from kubedrill.cluster.config.spec import ClusterSpec, key_of, load_mapping
 from kubedrill.system.documents import loading
 from kubedrill.system.documents.limits import Allowance
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
+
+_GRACE_PERIOD_FIELD = "shutdownGracePeriod"
+# The package unattended-upgrades limits systemd-logind's shutdown delay to this value, and its
+# configuration file overrides the kubelet's. With a longer grace period, the kubelet then takes no
+# inhibitor lock at all, and pods get no graceful shutdown (kubernetes/kubernetes issue 102818).
+_LOGIND_SECONDS = 30
+_SHUTDOWN_WARNING = (
+    f"warning: {_GRACE_PERIOD_FIELD} above {_LOGIND_SECONDS} s does nothing on a server with "
+    "unattended-upgrades; see whether `systemd-inhibit --list` names the kubelet on yours"
+)
 
 
 def load(
@@ -145,14 +156,14 @@ def _adapt_component_settings(
 ) -> ClusterSpec:
     """Load the files that flags refer to, adapt unsafe settings, and report the changes."""
     # Imported late to save time, since few configurations need these modules.
-    from kubedrill.cluster.config.adapting import anonymous_health, cautions
+    from kubedrill.cluster.config.adapting import anonymous_health
     from kubedrill.cluster.loading import component_files
     from kubedrill.cluster.twin.saved import twin_edits
 
     if file:
         spec = component_files.load_referenced_files(spec, file, directory)
     spec = anonymous_health.allow_health_checks(spec)
-    spec = cautions.add_warnings(spec)
+    spec = _warn_about_shutdown_period(spec)
     hand_edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
     for remark in (*spec.imported.list_remarks(), *hand_edits):
         say(remark)
@@ -173,3 +184,16 @@ def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) ->
     if not file.content:
         say(f"{file.name} is empty, so it changes no setting")
     return foreign.translate_file(file, say)
+
+
+def _warn_about_shutdown_period(spec: ClusterSpec) -> ClusterSpec:
+    """Add a warning to `imported.changes` if the period works here, but may fail on servers."""
+    configured = spec.extra_args.get("kubeletConfig", {}).get(_GRACE_PERIOD_FIELD)
+    periods = [str(configured).strip("\"'")]  # a field's value is YAML, and may be in quotes
+    for edits in spec.imported.edits.values():
+        periods += [edit.value for edit in edits if edit.name == _GRACE_PERIOD_FIELD]
+    is_too_long = any((parse_duration(period) or 0) > _LOGIND_SECONDS for period in periods)
+    if not is_too_long or _SHUTDOWN_WARNING in spec.imported.changes:
+        return spec
+    imported = spec.imported.with_files({}, changes=[_SHUTDOWN_WARNING])
+    return spec.model_copy(update={"imported": imported})

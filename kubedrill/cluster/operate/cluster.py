@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kubedrill.cluster.images.build import Built
+
 import contextlib
 import difflib
 from collections.abc import Collection, Sequence
@@ -26,12 +32,40 @@ from kubedrill.cluster.nodes.kubernetes.provider import KubernetesProvider
 from kubedrill.cluster.nodes.record import Task
 from kubedrill.cluster.nodes.vagrant.provider import VagrantProvider
 from kubedrill.cluster.operate.health import logs
-from kubedrill.cluster.operate.node_builds import NodeBuilds
 from kubedrill.system import paths
 from kubedrill.system.errors import KubedrillError, NotFound
 from kubedrill.system.terminal.console import Reporter
 from kubedrill.system.terminal.hints import CLUSTER_VARIABLE, name_flag
 from kubedrill.system.wait import Clock
+
+
+class NodeBuilds:
+    """The builds in Docker. `cluster/images/build.py` explains the arguments.
+
+    That module is imported late, because `status` and `down` have a platform and build nothing.
+    """
+
+    def is_built(self, docker: Docker, kubernetes: str) -> bool:
+        from kubedrill.cluster.images import build
+
+        return build.is_built(docker, kubernetes)
+
+    def ensure(
+        self,
+        docker: Docker,
+        kubernetes: str,
+        missing: frozenset[str],
+        say: Callable[[str], None],
+        *,
+        source: str,
+        prefer: str,
+        settings: str,
+    ) -> Built:
+        from kubedrill.cluster.images import build
+
+        return build.ensure(
+            docker, kubernetes, missing, say, source=source, prefer=prefer, settings=settings
+        )
 
 
 @dataclass(frozen=True)

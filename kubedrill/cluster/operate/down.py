@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from kubedrill.cluster.config.value_types import valid_name
-from kubedrill.cluster.nodes.base import CheckpointStore, Provider
-from kubedrill.cluster.nodes.errors import DisksInUse
+from kubedrill.cluster.nodes.base import CheckpointStore, DisksInUse, Provider
 from kubedrill.cluster.operate import fault_journals, publishing
 from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec, KubedrillError

@@ -44,7 +44,6 @@ from kubedrill.cluster.operate.health import host_sysctls
 from kubedrill.cluster.operate.up_phases import (
     existing_cluster,
     failure,
-    kubernetes_version,
     new_cluster,
     node_images,
     spec_add_ons,
@@ -254,10 +253,10 @@ class _UpRun:
         """
         platform = self.platform
         if self._is_repair:
-            self.spec = kubernetes_version.with_stored_version(platform, self.spec)
+            self.spec = node_images.with_stored_version(platform, self.spec)
             wanted_version = self.spec.version()
         else:
-            self.spec = kubernetes_version.choose_for_workers(self.spec)
+            self.spec = node_images.choose_for_workers(self.spec)
             wanted_version = self.spec.wanted_kubernetes()
         describe_plan = functools.partial(
             up_plan.describe,

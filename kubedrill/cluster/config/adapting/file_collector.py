@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import json
 import posixpath
 import re
@@ -9,8 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+import yaml
+
 from kubedrill.cluster.config import file_kinds, node_paths
-from kubedrill.cluster.config.adapting import dependencies, encryption_keys, patches, production
+from kubedrill.cluster.config.adapting import dependencies, patches, production
 from kubedrill.cluster.config.adapting.dependencies import SettingName
 from kubedrill.cluster.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.cluster.config.config_file import ConfigFile
@@ -279,7 +283,7 @@ class FileCollector:
         Returns:
             Why the file is not usable; '' if it is.
         """
-        text, dummy_keys = encryption_keys.replace_keys(self._read_local_file(source))
+        text, dummy_keys = replace_encryption_keys(self._read_local_file(source))
         if dummy_keys:
             self.note_change(
                 f"replaced the keys in {source.name}: {production.WHY_NO_CERTIFICATES}"
@@ -408,3 +412,32 @@ def _read_checked(path: Path) -> str:
     except Malformed:
         reading.require_unicode(text, str(path))
     return text
+
+
+def replace_encryption_keys(text: str) -> tuple[str, set[str]]:
+    """Return the YAML text with dummy keys, and these keys. No real key may reach a cluster.
+
+    A text that is no EncryptionConfiguration is returned unchanged, with an empty set. Each dummy
+    key depends only on its position, so that loading the same file twice gives identical settings.
+    """
+    try:
+        document = loading.load(text, Allowance("the EncryptionConfiguration"))
+        keys = _list_encryption_keys(document)
+        for number, key in enumerate(keys):
+            digest = hashlib.sha256(f"kubedrill {number}".encode()).digest()
+            key["secret"] = base64.b64encode(digest).decode()
+    except (Malformed, LookupError, TypeError, AttributeError):  # another kind of file
+        return text, set()
+    if not keys:
+        return text, set()
+    return yaml.safe_dump(document), {key["secret"] for key in keys}
+
+
+def _list_encryption_keys(document: dict[str, Any]) -> list[dict[str, Any]]:
+    keys = []
+    for resource in document["resources"]:
+        for provider in resource["providers"]:
+            # A provider has one entry, such as {"aescbc": {"keys": [...]}}.
+            for settings in provider.values():
+                keys += (settings or {}).get("keys", ())
+    return keys

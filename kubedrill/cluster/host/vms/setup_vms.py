@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 from kubedrill.cluster.host import facts, prerequisites
 from kubedrill.cluster.host.prerequisites import Prerequisite, path_exists, program_path
-from kubedrill.cluster.host.vms import libvirtd, vagrant_version, vm_drivers
+from kubedrill.cluster.host.vms import libvirtd, vm_drivers
 from kubedrill.cluster.host.vms.vm_drivers import VIRTUALBOX
 from kubedrill.system import dry_run, shell
 from kubedrill.system.errors import MissingPrerequisite
@@ -18,7 +18,7 @@ _LIBVIRT_DRIVER = "auto"
 _NO_VMS = "this machine cannot run VMs"
 
 # Advice for distributions that do not package Vagrant. kubedrill works with any installed Vagrant.
-INSTALL_VAGRANT_HINT = vagrant_version.INSTALL_HINT
+INSTALL_VAGRANT_HINT = vm_drivers.INSTALL_VAGRANT_HINT
 _RUN_AGAIN_HINT = "then run again: kubedrill setup --provider vagrant"
 NO_VAGRANT_PACKAGE_HINTS = (
     INSTALL_VAGRANT_HINT,
@@ -87,7 +87,7 @@ def why_unavailable(
     Returns:
         The reason, or '' if no obstacle is known.
     """
-    if _driver_to_set_up() == VIRTUALBOX and (too_old := vagrant_version.why_too_old(run)):
+    if _driver_to_set_up() == VIRTUALBOX and (too_old := vm_drivers.why_vagrant_is_too_old(run)):
         return too_old
     missing_names = [prerequisite.package for prerequisite in missing()]
     if not missing_names:
@@ -130,7 +130,7 @@ def setup(
         packages_line = _install_packages(
             missing_packages, run, is_root=root, has_apt=has_apt, hints_if_not_offered=hints
         )
-    elif uses_virtualbox and (too_old := vagrant_version.why_too_old(run)):
+    elif uses_virtualbox and (too_old := vm_drivers.why_vagrant_is_too_old(run)):
         raise MissingPrerequisite(_NO_VMS, evidence=[too_old], todo=_HINTS_WITH_VIRTUALBOX)
     else:
         packages_line = "packages for VMs: nothing is missing"

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.cluster.host import facts, prerequisites
-from kubedrill.cluster.host.vms import kvm_probe, libvirtd, vagrant_version
+from kubedrill.cluster.host.vms import kvm_probe, libvirtd
 from kubedrill.system import shell
 from kubedrill.system.errors import CommandFailed, DaemonUnavailable, MissingPrerequisite
 
@@ -23,6 +23,13 @@ _ENABLE_KVM_HINT = (
 _ALLOW_QEMU_HINT = "let QEMU's user open /dev/kvm (see: ls -l /dev/kvm), then restart libvirtd"
 # Timeout of `virsh domcapabilities`. At the first request, libvirt starts QEMU to probe it.
 _CAPABILITIES_SECONDS = 60
+
+INSTALL_VAGRANT_HINT = (
+    "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install"
+)
+# The first Vagrant for each VirtualBox (Vagrant's plugins/providers/virtualbox/driver/meta.rb).
+# Vagrant refuses each release of VirtualBox that it does not know, and only when it creates a VM.
+_FIRST_VAGRANT = {(6, 1): (2, 2, 7), (7, 0): (2, 3, 2), (7, 1): (2, 4, 2), (7, 2): (2, 4, 9)}
 
 
 def has_virtualbox() -> bool:
@@ -58,8 +65,8 @@ def require(driver: str) -> None:
                 evidence=["there is no command 'VBoxManage'"],
                 todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_RUN_SETUP_HINT}"],
             )
-        if too_old := vagrant_version.why_too_old():
-            raise MissingPrerequisite(too_old, todo=[vagrant_version.INSTALL_HINT])
+        if too_old := why_vagrant_is_too_old():
+            raise MissingPrerequisite(too_old, todo=[INSTALL_VAGRANT_HINT])
     elif not libvirtd.responds():
         raise DaemonUnavailable(
             f"libvirt does not respond, and the cluster needs it (vm.driver: {driver})",
@@ -133,3 +140,45 @@ def _ask_libvirt_for_kvm(run: Callable[..., shell.Result]) -> facts.Kvm:
         reason = f"libvirt's QEMU cannot use KVM: {lines[-1].removeprefix('error: ')}"
         return facts.Kvm(works=False, reason=reason, remedy=_ALLOW_QEMU_HINT)
     return facts.Kvm(works=True, reason="libvirt's QEMU can use KVM")
+
+
+def why_vagrant_is_too_old(run: Callable[..., shell.Result] = shell.run) -> str:
+    """Return why Vagrant will refuse VirtualBox; '' if that is not known.
+
+    If Vagrant is not installed, judge the one that apt would install.
+    """
+    virtualbox = _parse_version(_ask_version("VBoxManage", run))
+    if not virtualbox:
+        return ""
+    said = _ask_version("vagrant", run)
+    if not said:
+        policy = prerequisites.read_apt_policy(["vagrant"], run)
+        said = prerequisites.parse_installable_versions(policy).get("vagrant", "")
+    vagrant = _parse_version(said)
+    # A VirtualBox that is newer than the table needs at least the table's newest Vagrant.
+    minimums = [first for release, first in _FIRST_VAGRANT.items() if release <= virtualbox]
+    needed = max(minimums, default=())
+    if not vagrant or vagrant >= needed:
+        return ""
+    return (
+        f"VirtualBox {_format_version(virtualbox)} needs Vagrant {_format_version(needed)} or newer, "
+        f"but this machine or its distribution has {_format_version(vagrant)}"
+    )
+
+
+def _ask_version(program: str, run: Callable[..., shell.Result]) -> str:
+    try:
+        return run([program, "--version"], timeout=30).stdout
+    except (CommandFailed, MissingPrerequisite):
+        return ""
+
+
+def _parse_version(text: str) -> tuple[int, ...]:
+    """Return the version in '7.1.4r165100', 'Vagrant 2.3.4' or '2.3.4+dfsg-1'; () for none."""
+    # VBoxManage may first print a warning, with the version of the kernel in mid-line.
+    found = re.search(r"(?m)^(?:Vagrant |\d+:)?(\d+)\.(\d+)\.(\d+)", text)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+def _format_version(version: tuple[int, ...]) -> str:
+    return ".".join(map(str, version))

@@ -7,14 +7,16 @@ kubedrill adds a cluster, a user and a context, all called `kubedrill-NAME`. The
 from __future__ import annotations
 
 import base64
+import contextlib
 import functools
+import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from kubedrill.cluster.kube.access import kubeconfig_editor, kubeconfig_files, kubeconfig_values
+from kubedrill.cluster.kube.access import kubeconfig_files, kubeconfig_values
 from kubedrill.cluster.kube.access.kubeconfig_values import (
     CURRENT_CONTEXT,
     LISTS,
@@ -25,6 +27,8 @@ from kubedrill.cluster.kube.access.kubeconfig_values import (
     read_text,
 )
 from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.system.documents import parsing
+from kubedrill.system.documents.limits import KUBECONFIG, Allowance, Unreadable
 from kubedrill.system.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.system.terminal.hints import name_flag
 
@@ -106,7 +110,7 @@ def _edit(
 ) -> str:
     """Return a changed kubeconfig. `root` is the parsed `text`; for the rest, see the editor."""
     if root:
-        return kubeconfig_editor.edit(text, name, entries, current)
+        return edit_text(text, name, entries, current)
     comments = [f"{line}\n" for line in text.splitlines() if line.lstrip().startswith("#")]
     lists = {key: [entry] for key, entry in entries.items()}
     content = {**kubeconfig_values.create_empty(), **lists, CURRENT_CONTEXT: current or ""}
@@ -347,3 +351,43 @@ def pem_of(kubeconfig: str) -> str:
         base64.b64decode(user[key]).decode()
         for key in ("client-certificate-data", "client-key-data")
     )
+
+
+def edit_text(
+    text: str, name: str, entries: Mapping[str, Entry | None], current: str | None
+) -> str:
+    """Return a kubeconfig in which kubectl reads the same as before, but for these changes.
+
+    If ruamel.yaml would change any other value, the file is written without comments, as kubectl
+    writes it.
+
+    Args:
+        text: a kubeconfig that `kubeconfig_values.parse` has accepted.
+        entries: for each list, the entry that replaces those called `name`; None removes them.
+        current: the new current context; None keeps it.
+    """
+    wanted = _read_as_kubectl(text)
+    is_plain = to_yaml([wanted]) == text
+    for key, entry in entries.items():
+        names = kubeconfig_values.list_names(wanted, key)
+        items = [item for index, item in enumerate(wanted.get(key) or ()) if names[index] != name]
+        if entry is not None:
+            items.insert(names.index(name) if name in names else len(items), entry)
+        if names or items:
+            wanted[key] = items
+    if current is not None:
+        wanted[CURRENT_CONTEXT] = current
+    # A plain file has nothing to keep. With 2000 contexts, ruamel.yaml takes 9 s longer.
+    if not is_plain:
+        from kubedrill.cluster.kube.access import kubeconfig_round_trip
+
+        edited = kubeconfig_round_trip.edit(text, name, entries, current)
+        with contextlib.suppress(Unreadable):
+            if edited and _read_as_kubectl(edited) == wanted:
+                return edited
+    return to_yaml([wanted])
+
+
+def _read_as_kubectl(text: str) -> Entry:
+    root = parsing.parse(text, Allowance("the kubeconfig", KUBECONFIG))[0].value
+    return dict(json.loads(json.dumps(root)))  # plain values, of which aliases share none

@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import shlex
 
+from kubedrill.cluster.firewall import service
+from kubedrill.cluster.firewall.rules import Firewall, Purpose
 from kubedrill.cluster.kubeadm import kubeadm_config, node_specs
 from kubedrill.cluster.kubeadm.context import BringUpContext
 from kubedrill.cluster.kubeadm.node_specs import BALANCER, NodeImages
-from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node
 
 # Timeout for a boot: five times what a slow machine with two cores needed.
 _BOOT_SECONDS = 60
@@ -92,3 +94,23 @@ def _await_service(context: BringUpContext, node: Node, command: list[str]) -> N
 
 def _choose_service(node: Node) -> str:
     return "haproxy" if node.role == "load-balancer" else "containerd"
+
+
+def confine(context: BringUpContext, node: Node) -> None:
+    """Install, replace or remove the cluster's firewall in a running node, as `reach` says.
+
+    This must happen before any file of the user's arrives there.
+    """
+    spec = context.spec
+    if not spec.kind.has_firewall:
+        return
+    if spec.has_firewall:
+        service.install(node, Firewall(Purpose.CLUSTER, spec, spec.reach or ()))
+    elif spec.reach is not None and context.has_joined(node):
+        node.run(["sh", "-c", service.build_removal_script(Purpose.CLUSTER)], timeout=120)
+    # A drill may add a node while a rehearsal confines the others.
+    if node.role in KUBERNETES_ROLES and not context.has_joined(node):
+        others = [other for other in context.existing.values() if other.role in KUBERNETES_ROLES]
+        running = next((other for other in others if other.state() == "running"), None)
+        if running:
+            service.copy(Purpose.REHEARSAL, running, node)

@@ -16,6 +16,7 @@ from kubedrill.cluster.nodes import speed
 from kubedrill.cluster.nodes.base import (
     KUBERNETES_ROLES,
     Checkpoint,
+    DisksInUse,
     NetworkSpec,
     Node,
     NodeSpec,
@@ -43,7 +44,6 @@ from kubedrill.cluster.nodes.docker.storage.checkpoints import (
     list_checkpoint_images,
 )
 from kubedrill.cluster.nodes.docker.storage.disks import DockerDisks
-from kubedrill.cluster.nodes.errors import DisksInUse
 from kubedrill.cluster.nodes.nodes import sort_by_role_and_number
 from kubedrill.cluster.nodes.record import PROXY
 from kubedrill.system import parallel

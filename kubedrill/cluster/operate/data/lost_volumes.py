@@ -21,7 +21,7 @@ from kubedrill.cluster.kube.volumes import DATA_KEPT_ANNOTATION, DATA_LOST_ANNOT
 from kubedrill.cluster.kubeadm.kubeadm_config import node_name
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.nodes.docker.docker_client import Docker
-from kubedrill.cluster.nodes.docker.storage import salvage
+from kubedrill.cluster.nodes.docker.storage import disks
 from kubedrill.cluster.nodes.nodes import filter_by_role
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.data import node_data, node_files
@@ -259,7 +259,7 @@ def restore_after_replacement(
     """
     spec = cluster.spec
     replaced = _list_replaced(cluster, kept_nodes)
-    old_disks = salvage.find_set_aside_disks(docker, spec.name)
+    old_disks = disks.find_set_aside_disks(docker, spec.name)
     if not replaced and not old_disks:
         return
     survey = earlier_survey or Survey.read(cluster.nodes, cluster.slowdown)
@@ -306,7 +306,7 @@ def _copy_back(
     ]
     contents = node_files.contents(node, [item.path for item in local_volumes])
     missing = [path for path, content in contents.items() if content == node_files.MISSING]
-    copied = salvage.copy_back(docker, cluster, node.name, old_disk, missing) if missing else []
+    copied = disks.copy_back(docker, cluster, node.name, old_disk, missing) if missing else []
     return [item for item in local_volumes if item.path in copied]
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
@@ -12,15 +12,15 @@ from kubedrill.cluster.kube import checks, client, plugins
 from kubedrill.cluster.kube.client import Kube, NodeSnapshot
 from kubedrill.cluster.kube.components import etcd, metallb
 from kubedrill.cluster.kubeadm.kubeadm_config import node_name
+from kubedrill.cluster.kubeadm.repair import reset_nodes
 from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node
-from kubedrill.cluster.nodes.metadata import describe_unfinished_restore
+from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE, describe_unfinished_restore
 from kubedrill.cluster.nodes.record import describe, resume_command
 from kubedrill.cluster.operate import fault_journals
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.data.lost_volumes import LostClaim, lost_claims
 from kubedrill.cluster.operate.fault_journals import LeftFault
-from kubedrill.cluster.operate.health import node_checks, outage
-from kubedrill.cluster.operate.health.node_checks import NodeProblems
+from kubedrill.cluster.operate.health import outage
 from kubedrill.system import parallel
 from kubedrill.system.errors import KubedrillError, NotFound
 from kubedrill.system.terminal.hints import name_flag
@@ -29,6 +29,47 @@ from kubedrill.system.terminal.hints import name_flag
 _RESPONSE_SECONDS = 5
 # The value of `ClusterStatus.api` if the API responds.
 ANSWERS = "answers"
+
+# The words that NODE_CHECK_SCRIPT prints for the two problems.
+_RESET = "reset"
+_NO_ETCD = "no-etcd"
+# Finds what the API shows late or never: a `kubeadm reset`, or a stopped etcd.
+# Shell script whose argument is 'member' if the node should run etcd. A node was reset if it has
+# joined the cluster once, but has none of kubeadm's files.
+# For etcd, only the process is checked, because a request could time out on a busy host. A stopped
+# or zombie process does not count as running. pgrep's status 1 means that no process matched.
+NODE_CHECK_SCRIPT = f"""[ -e {JOINED_MARKER_FILE} ] || exit 0
+for path in {" ".join(reset_nodes.KUBEADM_FILES)}; do [ ! -e $path ] || found=yes; done
+[ -n "$found" ] || {{ echo {_RESET}; exit 0; }}
+[ "$1" = member ] || exit 0
+pgrep --exact --runstates D,R,S etcd >/dev/null
+[ $? != 1 ] || echo {_NO_ETCD}"""
+
+
+@dataclass(frozen=True)
+class NodeProblems:
+    """Names of the nodes that were reset, and of those whose member of etcd does not run."""
+
+    reset: tuple[str, ...] = ()
+    without_etcd: tuple[str, ...] = ()
+
+    @classmethod
+    def from_results(cls, nodes: Sequence[Node], results: Sequence[str]) -> NodeProblems:
+        """Return the problems, given the result of `find_node_problem` for each node."""
+        pairs = list(zip(nodes, results, strict=True))
+        return cls(
+            reset=tuple(node.name for node, result in pairs if result == _RESET),
+            without_etcd=tuple(node.name for node, result in pairs if result == _NO_ETCD),
+        )
+
+
+def find_node_problem(node: Node, *, has_etcd_member: bool, timeout: float) -> str:
+    """Return a node's problem: _RESET, _NO_ETCD, or '' if it has none or does not respond in time."""
+    command = ["sh", "-c", NODE_CHECK_SCRIPT, "sh", "member" if has_etcd_member else "other"]
+    try:
+        return node.run(command, check=False, show=False, timeout=timeout).stdout.strip()
+    except KubedrillError:
+        return ""
 
 
 @dataclass(frozen=True)
@@ -167,7 +208,7 @@ def cluster_status(
     etcd_nodes = etcd.etcd_nodes(cluster.nodes)
 
     def check_node(node: Node) -> str:
-        return node_checks.find_problem(
+        return find_node_problem(
             node, has_etcd_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
         )
 

@@ -21,7 +21,7 @@ from kubedrill.cluster.kube.network import Addresses
 from kubedrill.cluster.kubeadm import init_phases, kubeadm_config, node_specs
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.nodes.docker.limits import Limits
-from kubedrill.cluster.operate.up_phases.kubernetes_version import require_supported_skew
+from kubedrill.cluster.operate.up_phases.node_images import require_supported_skew
 from kubedrill.drill.results import history
 from kubedrill.system.errors import InvalidSpec
 

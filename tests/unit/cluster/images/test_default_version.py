@@ -13,7 +13,7 @@ from kubedrill.cluster.config.versions import DEFAULT
 from kubedrill.cluster.images.saved import loaded
 from kubedrill.cluster.kubeadm.repair import existing
 from kubedrill.cluster.loading import spec_loader
-from kubedrill.cluster.operate.up_phases import kubernetes_version
+from kubedrill.cluster.operate.up_phases import node_images
 from kubedrill.cluster.operate.upgrades import upgrade
 from kubedrill.system.errors import InvalidSpec
 
@@ -135,13 +135,13 @@ def test_an_upgrade_to_the_pinned_patch_gets_no_other() -> None:
 @pytest.mark.parametrize(("kubelet", "version"), [("1.33", "1.34.3"), ("1.36", "1.37")])
 def test_the_default_suits_a_worker_with_its_own_version(kubelet: str, version: str) -> None:
     asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": kubelet}}})
-    assert kubernetes_version.choose_for_workers(asked).wanted_kubernetes() == version
+    assert node_images.choose_for_workers(asked).wanted_kubernetes() == version
 
 
 def test_a_worker_that_no_default_suits_is_refused() -> None:
     asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": "1.30"}}})
     with pytest.raises(InvalidSpec, match="does not suit"):
-        kubernetes_version.choose_for_workers(asked)
+        node_images.choose_for_workers(asked)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 from kubeconfigs import ADMIN, SERVER, random_config
 from seeds import seeds
 
-from kubedrill.cluster.kube.access import kubeconfig, kubeconfig_editor, kubeconfig_values
+from kubedrill.cluster.kube.access import kubeconfig, kubeconfig_values
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.system.errors import BrokenKubeconfig
 
@@ -18,7 +18,7 @@ PLAIN = "current-context: a\nclusters:\n- name: a\n  cluster: {server: https://o
 @pytest.mark.parametrize("name", ["n", "Y", "1e3", ".5e3", "-1.E+2", "0o17", "on", "1.10", "null"])
 def test_a_name_that_looks_like_another_type_is_quoted(name: str) -> None:
     """kubectl and kubeadm refuse a whole file in which one name is a number or a boolean."""
-    assert f"current-context: '{name}'\n" in kubeconfig_editor.edit(PLAIN, "x", {}, name)
+    assert f"current-context: '{name}'\n" in kubeconfig.edit_text(PLAIN, "x", {}, name)
     assert to_yaml([{"value": name}]) == f"value: '{name}'\n"
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from lab_world import Clock
 
-from kubedrill.cluster.kubeadm.repair.flannel_restarts import FlannelRestarts
+from kubedrill.cluster.kubeadm.steps.readiness import FlannelRestarts
 
 
 @dataclass

@@ -10,11 +10,11 @@ import pytest
 
 from kubedrill.cluster.kube.network import Addresses
 from kubedrill.cluster.loading.spec_loader import load
+from kubedrill.cluster.nodes.base import DisksInUse
 from kubedrill.cluster.nodes.docker import bridges, refusals
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.nodes.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, ROLE
 from kubedrill.cluster.nodes.docker.provider import DockerProvider
-from kubedrill.cluster.nodes.errors import DisksInUse
 from kubedrill.cluster.operate import down, publishing
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.terminal.console import Console

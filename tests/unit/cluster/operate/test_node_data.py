@@ -16,7 +16,7 @@ from stored_data import Item, in_empty_dir, pod, volume
 from kubedrill.cli.commands import operations
 from kubedrill.cluster.kube.volumes import DATA_LOST_ANNOTATION
 from kubedrill.cluster.nodes.base import File
-from kubedrill.cluster.nodes.docker.storage import salvage
+from kubedrill.cluster.nodes.docker.storage import disks
 from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE
 from kubedrill.cluster.operate import up
 from kubedrill.cluster.operate.data import lost_volumes
@@ -254,8 +254,8 @@ class TestUp:
         world.up()
         store(world, [volume("pv-1", LAST), volume("pv-2", LAST, "shop/old", **ON_NODE)], FILE)
         world.provider.lose(LAST)
-        monkeypatch.setattr(salvage, "find_set_aside_disks", lambda *_: {LAST: "kept"})
-        monkeypatch.setattr(salvage, "copy_back", copy_back)
+        monkeypatch.setattr(disks, "find_set_aside_disks", lambda *_: {LAST: "kept"})
+        monkeypatch.setattr(disks, "copy_back", copy_back)
         world.up()
         assert list(lost(world)) == ["shop/old"]
         assert DATA_LOST_ANNOTATION not in str(world.kubernetes.objects[0])

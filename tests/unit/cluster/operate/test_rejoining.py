@@ -15,7 +15,7 @@ from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kubeadm.repair import deleted_nodes, reset_nodes
 from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE
 from kubedrill.cluster.operate import cluster, fault_journals, lifecycle
-from kubedrill.cluster.operate.health import node_checks
+from kubedrill.cluster.operate.health import status
 from kubedrill.system import shell
 from kubedrill.system.errors import Hopeless, KubedrillError, NoAnswer, TimedOut
 from kubedrill.system.shell import Result
@@ -188,13 +188,13 @@ class TestStatus:
 
     def says(self, world: World, name: str, word: str) -> None:
         def answer(node: FakeNode, call: Call) -> Result | None:
-            is_asked = node.name == name and node_checks.SCRIPT in call.argv
+            is_asked = node.name == name and status.NODE_CHECK_SCRIPT in call.argv
             return Result(0, f"{word}\n", "") if is_asked else None
 
         world.kubernetes.answers = answer
 
     def test_a_reset_while_the_api_says_ready(self, world: World, capsys: Capture) -> None:
-        self.says(world, "lab-worker-1", node_checks.RESET)
+        self.says(world, "lab-worker-1", status._RESET)
         assert status_command.status(Console(), "lab", as_json=False) == 1
         assert "ran on lab-worker-1\nrepair the cluster: kubedrill up" in capsys.readouterr().out
 
@@ -204,14 +204,14 @@ class TestStatus:
         assert "has no Node object\nrepair the cluster: kubedrill up" in capsys.readouterr().out
 
     def test_a_dead_member(self, world: World, capsys: Capture) -> None:
-        self.says(world, "lab-control-plane-2", node_checks.NO_ETCD)
+        self.says(world, "lab-control-plane-2", status._NO_ETCD)
         assert status_command.status(Console(), "lab", as_json=False) == 1
         assert "etcd does not run on lab-control-plane-2; see why" in capsys.readouterr().out
         members = {name for name, line in commands(world, "sh -c") if line.endswith("sh member")}
         assert members == {f"lab-control-plane-{number}" for number in (1, 2, 3)}
 
     def test_a_lab_keeps_its_cause(self, world: World, capsys: Capture) -> None:
-        self.says(world, "lab-control-plane-2", node_checks.NO_ETCD)
+        self.says(world, "lab-control-plane-2", status._NO_ETCD)
         fault_journals.journal_folder("lab").mkdir(parents=True)
         fault_journals.lab_file("lab").touch()
         capsys.readouterr()
@@ -230,10 +230,10 @@ class TestStatus:
     ("files", "role", "pgrep", "answer"),
     [
         ([], "member", 1, ""),
-        ([JOINED_MARKER_FILE], "other", 1, node_checks.RESET),
+        ([JOINED_MARKER_FILE], "other", 1, status._RESET),
         ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "other", 1, ""),
         ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 0, ""),
-        ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 1, node_checks.NO_ETCD),
+        ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 1, status._NO_ETCD),
         ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 3, ""),
     ],
 )
@@ -247,7 +247,7 @@ def test_the_script_in_a_shell(
     for path in files:
         Path(f"{tmp_path}{path}").parent.mkdir(parents=True, exist_ok=True)
         Path(f"{tmp_path}{path}").touch()
-    script = node_checks.SCRIPT
+    script = status.NODE_CHECK_SCRIPT
     for top in ("/var/", "/etc/"):
         script = script.replace(f" {top}", f" {tmp_path}{top}")
     command = ["sh", "-c", f"pgrep() {{ return {pgrep}; }}\n{script}", "sh", role]
