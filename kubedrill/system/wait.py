@@ -102,7 +102,7 @@ def until(
     return cast(T, poller.last_state)
 
 
-def repeat_as_told(
+def repeat_after_pauses(
     request: Callable[[], T], read_pause: Callable[[T], float | None], *, retries: int
 ) -> T:
     """Repeat a request while its response asks for a pause, in seconds. Return the last one."""

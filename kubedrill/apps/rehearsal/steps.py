@@ -23,6 +23,7 @@ from kubedrill.apps.rehearsal.play import player
 from kubedrill.apps.rehearsal.report import result_files
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.cluster.config.omission import RunOmission
+from kubedrill.cluster.firewall import blocked_targets
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.run import Scenario

@@ -12,8 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.bench.kind import image
-from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.cli.commands.remote_doctor import show_findings
+from kubedrill.cli.commands.up import convert_flags
 from kubedrill.cluster.config import spec, value_types
 from kubedrill.cluster.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.cluster.host import doctor as examination
@@ -72,7 +72,7 @@ def doctor(
         docker_host = None
     findings = examination.examine(
         wanted_spec,
-        engine_info=platform.docker.info,
+        docker_info=platform.docker.info,
         built=is_built,
         unreachable=official_packages.unreachable,
         nodes=docker_host,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
-from kubedrill.cluster.config import value_types
 from kubedrill.cluster.config.parts import fingerprint
+from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.operate import cluster, lifecycle
 from kubedrill.cluster.operate.health import outage
 from kubedrill.learn import dashboard as board
@@ -41,7 +41,7 @@ def components(
     """
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
-            f"there is no component '{component}'{value_types.did_you_mean(component, inspect.NAMES)}",
+            f"there is no component '{component}'{did_you_mean(component, inspect.NAMES)}",
             todo=[f"see all components: kubedrill components{name_flag(name)}"],
         )
     platform = cluster.local_platform(console)

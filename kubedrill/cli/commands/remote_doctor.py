@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
-from kubedrill.cli.commands.clusters import convert_flags
+from kubedrill.cli.commands.up import convert_flags
 from kubedrill.cluster.host.docker import engine
 from kubedrill.cluster.host.doctor import DoctorFinding, exit_code
 from kubedrill.cluster.loading.spec_loader import load as load_spec

@@ -123,6 +123,7 @@ def up(
         kubedrill up --like production
         kubedrill up --config kubeadm-config.yaml --control-planes 3
     """
+    from kubedrill.cli.commands import up as command
 
     # These are fields of ClusterSpec. Their flags default to None, because any other default would
     # override the user's configuration file.
@@ -142,9 +143,9 @@ def up(
     given_settings = _select_given_settings(settings, host_context=context, host_image=image)
     if save is not None:
         other_flags = (given_settings, config, apply, bare, keep, delete_data, source != "auto")
-        clusters.save_twin(console(), like, save, has_other_flags=any(other_flags))
+        command.save_twin(console(), like, save, has_other_flags=any(other_flags))
         return
-    clusters.up(
+    command.up(
         console(show_commands),
         config,
         given_settings,

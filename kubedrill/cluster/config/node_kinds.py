@@ -12,6 +12,10 @@ from dataclasses import dataclass
 CONTAINERS = "docker"
 VMS = "vagrant"
 PODS = "kubernetes"
+# Tags in the history for what a spec does not show: VMs that run without KVM, and nodes installed
+# from official packages instead of built from Go modules.
+EMULATED = "emulated"
+PACKAGES = "packages"
 
 
 @dataclass(frozen=True)

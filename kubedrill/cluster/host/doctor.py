@@ -113,7 +113,7 @@ def exit_code(findings: Sequence[DoctorFinding]) -> int:
 def examine(
     spec: ClusterSpec | None,
     *,
-    engine_info: DockerInfo,
+    docker_info: DockerInfo,
     built: bool = False,
     network: bool = True,
     unreachable: Unreachable | None = None,
@@ -124,7 +124,7 @@ def examine(
     Args:
         spec: the cluster that must fit on this host; None for the default cluster.
         nodes: Docker's host, on which nodes will run. None means this machine.
-        engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or
+        docker_info: returns the answer of `docker info`. If Docker does not answer, returns None or
             raises DaemonUnavailable.
         network: whether to check that the download sources of builds respond.
         unreachable: returns the sites of official packages that do not answer. None: do not check
@@ -133,12 +133,12 @@ def examine(
     # If Docker runs on another host that the caller could not inspect, there is nothing to judge.
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
         return [_unavailable_docker_row(f"{engine.name()} does not respond")]
-    facts = collect_facts(engine_info, network=network, unreachable=unreachable, nodes=nodes)
+    facts = collect_facts(docker_info, network=network, unreachable=unreachable, nodes=nodes)
     return judge(spec or ClusterSpec(), facts, built=built)
 
 
 def collect_facts(
-    engine_info: DockerInfo,
+    docker_info: DockerInfo,
     *,
     network: bool = True,
     unreachable: Unreachable | None = None,
@@ -147,7 +147,7 @@ def collect_facts(
     """Collect all facts that `judge` needs, from this host and the one on which nodes will run."""
     docker_host = nodes or DockerHost()
     try:
-        info = engine_info()
+        info = docker_info()
     except DaemonUnavailable:
         info = None
     go_required = go_toolchain.required_version()
@@ -269,7 +269,7 @@ def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     summary = f"{engine.name()} {version} on {info.get('OperatingSystem', '?')}, {driver}"
     if docker_check.is_rootless(info):
         hints = ["nodes need one that runs as root"]
-        hints += docker_check.suggest_engine_of_root(info)
+        hints += docker_check.suggest_rootful_engine(info)
         return DoctorFinding("engine", f"{summary}, rootless", "fail", "; ".join(hints))
     if driver == "vfs":
         consequence = "vfs copies each image into each node: this is slow and uses much disk"

@@ -76,10 +76,10 @@ class SetupStep:
     """One step of the setup: its kind, its reason, and the command that root would type.
 
     The kinds are: 'update' (apt's lists), 'install' (packages), 'inotify' (raise the limits),
-    'bridge' (load br_netfilter), 'engine' (start Docker), and 'group' (join the group docker).
+    'bridge' (load br_netfilter), 'docker' (start Docker), and 'group' (join the group docker).
     """
 
-    kind: Literal["update", "install", "inotify", "bridge", "engine", "group"]
+    kind: Literal["update", "install", "inotify", "bridge", "docker", "group"]
     why: str
     argv: tuple[str, ...]
 
@@ -183,7 +183,7 @@ def _plan_docker_steps(machine: Machine) -> list[SetupStep]:
     steps = []
     if machine.docker == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
-        steps.append(SetupStep("engine", "nodes are containers of this Docker daemon", start))
+        steps.append(SetupStep("docker", "nodes are containers of this Docker daemon", start))
     # Predict a missing group membership, so that the user gets all instructions in one go, and not
     # a second error once Docker runs.
     will_be_forbidden = machine.docker == "silent" and not machine.root and not machine.in_group
@@ -201,7 +201,7 @@ def setup(
     *,
     look: Callable[[Callable[[], bool]], Machine] = inspect_machine,
     run: Callable[..., shell.Result] = shell.run,
-    start_engine: Callable[[Callable[[], bool]], str] = ensure_docker,
+    start_docker: Callable[[Callable[[], bool]], str] = ensure_docker,
 ) -> list[str]:
     """Install and start what this host lacks.
 
@@ -210,7 +210,7 @@ def setup(
     Args:
         answers: returns whether Docker responds.
         look: inspects this host.
-        start_engine: starts Docker, and returns a line of report.
+        start_docker: starts Docker, and returns a line of report.
 
     Raises:
         MissingPrerequisite: this process may not install what is missing (it is not root, or there
@@ -234,7 +234,7 @@ def setup(
         machine = replace(look(answers), lists_fresh=True)
         steps = plan(machine)
     for step in steps:
-        report.append(_perform(step, answers, run, start_engine))
+        report.append(_perform(step, answers, run, start_docker))
     return report + _describe_unchanged(machine, steps)
 
 
@@ -302,7 +302,7 @@ def _perform(
     start_docker: Callable[[Callable[[], bool]], str],
 ) -> str:
     """Do one step, and return a line that says what was done."""
-    if step.kind == "engine":
+    if step.kind == "docker":
         return start_docker(answers)
     if step.kind == "inotify":
         facts.raise_inotify_limits(RECOMMENDED_INOTIFY)
@@ -330,7 +330,7 @@ def _describe_unchanged(machine: Machine, steps: Sequence[SetupStep]) -> list[st
     if machine.root and "inotify" not in kinds:
         limits = machine.inotify
         lines.append(f"inotify: {limits.instances} instances, {limits.watches} watches")
-    if "engine" not in kinds:
+    if "docker" not in kinds:
         lines.append(f"{engine.name()}: responds")
     return lines
 

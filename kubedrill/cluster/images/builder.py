@@ -117,10 +117,10 @@ class Builder:
         """Fetch or compile all parts, and return the contents of the image store."""
         base, directories = self._fetch_and_compile()
         version = versions.kubernetes_version(self.kubernetes)
-        base_layers = self._base_layers or base_layers.collect_bases(self.docker, base)
+        layers = self._base_layers or base_layers.collect_bases(self.docker, base)
         kubernetes_origin = parts.origin(self.parts, parts.KUBERNETES)
         if kubernetes_origin == OFFICIAL:
-            return self._official_contents(version, directories, base_layers)
+            return self._official_contents(version, directories, layers)
 
         etcd = parts.find(self.parts, parts.ETCD)
         assert etcd is not None
@@ -135,7 +135,7 @@ class Builder:
             policies=directories[essentials.POLICIES],
             is_static=kubernetes_origin == etcd.origin == COMPILED,
         )
-        record, images = store.plan(self.store_name, version, programs, base_layers)
+        record, images = store.plan(self.store_name, version, programs, layers)
         return StoreContents(
             replace(record, parts=self.parts), images, programs.list_node_binaries()
         )

@@ -357,7 +357,7 @@ class Kube:
             return self._request("GET", path, patience, fields=query or None)
         headers = {"Accept-Encoding": "gzip"}
         # Not urllib3's Retry, which ignores the header in a 500 or 504, and may wait for hours.
-        return wait.repeat_as_told(
+        return wait.repeat_after_pauses(
             lambda: self._request("GET", path, patience, headers, fields=query or None),
             _read_retry_after,
             retries=_MAX_RETRIES,
@@ -444,9 +444,9 @@ def list_unready_servers(servers: Mapping[str, Kube]) -> list[str]:
     return reasons
 
 
-def is_connection_failure(said: str) -> bool:
+def is_connection_failure(output: str) -> bool:
     """Return whether kubectl's output says that the API did not respond, rather than refused."""
-    return any(message in said for message in _NO_RESPONSE_MESSAGES)
+    return any(message in output for message in _NO_RESPONSE_MESSAGES)
 
 
 def create_library_client(kubeconfig: str) -> Any:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from kubedrill.cluster.config.node_kinds import EMULATED, PACKAGES
+
 if TYPE_CHECKING:
     from kubedrill.cluster.images.build import Built
 
@@ -175,9 +177,9 @@ class Cluster:
         """
         tags = []
         if self.slowdown > 1 or speed.clock_slowdown():
-            tags.append("emulated")
+            tags.append(EMULATED)
         if self.pulls:
-            tags.append("packages")
+            tags.append(PACKAGES)
         if self.parts:
             tags.append(f"parts={fingerprint(self.parts)}")
         return tuple(tags)

@@ -32,13 +32,7 @@ from kubedrill.cluster.manifests.sources.files import ManifestFile
 from kubedrill.cluster.nodes import record
 from kubedrill.cluster.nodes.base import File, Node, ProviderHooks
 from kubedrill.cluster.nodes.record import Task
-from kubedrill.cluster.operate import (
-    fault_journals,
-    publishing,
-    surroundings,
-    unproven_builds,
-    up_plan,
-)
+from kubedrill.cluster.operate import fault_journals, publishing, surroundings, unproven_builds
 from kubedrill.cluster.operate.cluster import Cluster, Platform, addresses
 from kubedrill.cluster.operate.health import host_sysctls
 from kubedrill.cluster.operate.up_phases import (
@@ -47,6 +41,7 @@ from kubedrill.cluster.operate.up_phases import (
     new_cluster,
     node_images,
     spec_add_ons,
+    up_plan,
 )
 from kubedrill.cluster.operate.user_manifests import UserManifests
 from kubedrill.system import dry_run, paths, system_errors

@@ -7,9 +7,10 @@ import statistics
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from kubedrill.cluster.config.node_kinds import EMULATED, PACKAGES
 from kubedrill.cluster.config.versions import minor_of
 from kubedrill.cluster.loading.spec_loader import load as load_spec
-from kubedrill.drill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
+from kubedrill.drill.results.history import Record, kind_of_cluster
 
 # The minimum number of earlier runs. With fewer, the estimate in matrix.toml is used.
 MIN_RUNS = 3

@@ -1,7 +1,7 @@
 """Withhold each setting of the source that names one of its own hosts.
 
-`cluster/config/adapting/production.py` knows a server only by its form, which a bare name lacks, as in
-etcd's --peer-cert-allowed-cn. If such a setting stayed, `exit_check.py` would refuse the twin.
+`cluster/config/adapting/production.py` knows a server only by its form, which a bare name lacks, as
+in etcd's --peer-cert-allowed-cn. If such a setting stayed, `exit_check.py` would refuse the twin.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ import pytest
 from invoke.collection import Collection
 
 from kubedrill.cli import default_cluster, main, tasks
-from kubedrill.cli.commands import clusters
+from kubedrill.cli.commands import up as up_command
 from kubedrill.system import paths, shell
 from kubedrill.system.terminal.console import Console
 
@@ -215,10 +215,10 @@ def test_the_name_in_a_file_goes_before_the_variable(
         raise LookupError(asked.name)
 
     monkeypatch.setenv("KUBEDRILL_NAME", "web")
-    monkeypatch.setattr(clusters, "bring_up", bring_up)
+    monkeypatch.setattr(up_command, "bring_up", bring_up)
     (tmp_path / "a.yaml").write_text(file)
     with pytest.raises(LookupError, match=f"^{name}$"):
-        clusters.up(Console(), str(tmp_path / "a.yaml"), {}, source="auto", keep=False)
+        up_command.up(Console(), str(tmp_path / "a.yaml"), {}, source="auto", keep=False)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from fake_provider import FakeProvider
 from invoke.context import Context
 
 from kubedrill.cli import tasks
-from kubedrill.cli.commands import clusters
+from kubedrill.cli.commands import up as up_command
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.operate import cluster
 from kubedrill.system.errors import InvalidSpec
@@ -33,7 +33,7 @@ def request_of(monkeypatch: pytest.MonkeyPatch) -> Request:
 
     place = cluster.Platform(None, FakeProvider(), frozenset())
     monkeypatch.setattr(cluster, "local_platform", lambda _: place)
-    monkeypatch.setattr(clusters, "bring_up", stop)
+    monkeypatch.setattr(up_command, "bring_up", stop)
 
     def request(**flags: Any) -> dict[str, Any]:
         with pytest.raises(Requested) as stopped:
@@ -79,7 +79,9 @@ def test_an_option_reaches_the_bring_up(flag: str, value: Any, request_of: Reque
 
 def test_context_and_image_describe_the_host_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     requests = []
-    monkeypatch.setattr(clusters, "up", lambda _, config, flags, **options: requests.append(flags))
+    monkeypatch.setattr(
+        up_command, "up", lambda _, config, flags, **options: requests.append(flags)
+    )
     tasks.up(Context(), context="prod")
     tasks.up(Context(), image="nodes:1")
     assert requests == [
@@ -99,7 +101,7 @@ def test_only_given_flags_override_the_file(request_of: Request, tmp_path: Path)
 def test_a_count_must_be_a_number(flag: str) -> None:
     problem = f"--{flag.replace('_', '-')}: 'many' is not a number"
     with pytest.raises(InvalidSpec, match=re.escape(problem)):
-        clusters.convert_flags({flag: "many"})
+        up_command.convert_flags({flag: "many"})
 
 
 def test_apply_runs_no_hook_for_deletion(

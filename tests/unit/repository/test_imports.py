@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import importlib.util
 import sys
+from pathlib import Path
 
 import pytest
 
+from kubedrill.drill.results import history
 from kubedrill.system import paths, shell
 
 LATE = {
@@ -32,9 +34,26 @@ def imported(module: str) -> set[str]:
 
 
 def test_up_begins_without_what_it_needs_late_or_never() -> None:
-    there = imported("kubedrill.cli.commands.clusters")
+    there = imported("kubedrill.cli.commands.up")
     assert "kubedrill.cluster.kubeadm.bringup" in there
     assert not there & LATE
+
+
+@pytest.mark.parametrize("line", ["invoke up", "kubedrill up --control-planes 3 --zones 2"])
+def test_a_whole_up_loads_nothing_of_the_outer_wings(
+    line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    root = paths.repository()
+    monkeypatch.setenv("PYTHONPATH", str(root))
+    for variable in ("XDG_STATE_HOME", "XDG_CACHE_HOME", "KUBECONFIG"):
+        monkeypatch.setenv(variable, str(tmp_path / variable))
+    script = root / "tests/fakes/program_on_fakes.py"
+    shell.run([sys.executable, str(script), str(tmp_path), *line.split()], cwd=root, timeout=120)
+
+    assert [record.name for record in history.read()] == [history.BRING_UP]
+    outer_wings = tuple(f"kubedrill.{wing}" for wing in ("production", "apps", "learn", "bench"))
+    modules = (tmp_path / "modules").read_text().split()
+    assert [module for module in modules if module.startswith(outer_wings)] == []
 
 
 @pytest.mark.parametrize(

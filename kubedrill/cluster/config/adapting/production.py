@@ -1,7 +1,7 @@
 """Rules for which settings of a production cluster must not be copied into a test cluster.
 
 A setting is left out if it would contact the real servers, holds a secret, or cannot work in a
-container. `adapting/dependencies.py` then finds the settings that need it.
+container. `dependencies.py` then finds the settings that need it.
 """
 
 from __future__ import annotations

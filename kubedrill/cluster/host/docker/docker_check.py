@@ -223,7 +223,7 @@ def is_rootless(info: Mapping[str, Any]) -> bool:
     return any("rootless" in str(option) for option in info.get("SecurityOptions") or ())
 
 
-def suggest_engine_of_root(info: Mapping[str, Any]) -> list[str]:
+def suggest_rootful_engine(info: Mapping[str, Any]) -> list[str]:
     """Return advice for a user whose engine is rootless."""
     if podman.is_podman(info):
         return engine.suggest_podmans_socket()

@@ -150,19 +150,19 @@ def why_vagrant_is_too_old(run: Callable[..., shell.Result] = shell.run) -> str:
     virtualbox = _parse_version(_ask_version("VBoxManage", run))
     if not virtualbox:
         return ""
-    said = _ask_version("vagrant", run)
-    if not said:
+    version_text = _ask_version("vagrant", run)
+    if not version_text:
         policy = prerequisites.read_apt_policy(["vagrant"], run)
-        said = prerequisites.parse_installable_versions(policy).get("vagrant", "")
-    vagrant = _parse_version(said)
+        version_text = prerequisites.parse_installable_versions(policy).get("vagrant", "")
+    vagrant = _parse_version(version_text)
     # A VirtualBox that is newer than the table needs at least the table's newest Vagrant.
     minimums = [first for release, first in _FIRST_VAGRANT.items() if release <= virtualbox]
     needed = max(minimums, default=())
     if not vagrant or vagrant >= needed:
         return ""
     return (
-        f"VirtualBox {_format_version(virtualbox)} needs Vagrant {_format_version(needed)} or newer, "
-        f"but this machine or its distribution has {_format_version(vagrant)}"
+        f"VirtualBox {_format_version(virtualbox)} needs Vagrant {_format_version(needed)} "
+        f"or newer, but this machine or its distribution has {_format_version(vagrant)}"
     )
 
 

@@ -55,7 +55,7 @@ class _LineBreakingEmitter(RoundTripEmitter):
 
 
 def edit(text: str, name: str, entries: Mapping[str, Entry | None], current: str | None) -> str:
-    """Return the changed text; '' if ruamel.yaml fails. See `kubeconfig_editor.edit`."""
+    """Return the changed text; '' if ruamel.yaml fails. See `kubeconfig.edit_text`."""
     stream = io.StringIO()
     try:
         root = _load(text)

@@ -175,9 +175,9 @@ def ask() -> tuple[str, ...]:
     return _socket_command("show info")
 
 
-def process(said: str) -> str:
+def process(output: str) -> str:
     """Return the PID in the output of `ask` or `admit`; '' if the load balancer has no socket."""
-    match = re.search(r"^Pid: (\d+)", said, re.MULTILINE)
+    match = re.search(r"^Pid: (\d+)", output, re.MULTILINE)
     return match[1] if match else ""
 
 

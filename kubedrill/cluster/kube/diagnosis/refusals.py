@@ -34,38 +34,38 @@ class ReadOnlyHint(ClusterHint):
 
 
 def suggest_fixes(
-    api: Kube | None, said: str, namespace: str, *, is_shared: bool = False
+    api: Kube | None, message: str, namespace: str, *, is_shared: bool = False
 ) -> list[str]:
     """Return hints for a refusal; none if it is not recognized, or may go away by itself.
 
     Args:
         api: a client to look up details that the message lacks; None to skip the lookups.
-        said: the API server's error message.
+        message: the API server's error message.
         namespace: the namespace of the refused object.
     """
-    if "violates PodSecurity" in said:
+    if "violates PodSecurity" in message:
         label = "pod-security.kubernetes.io/enforce=privileged"
         return [f"allow such pods: kubectl label --overwrite namespace {namespace} {label}"]
     exemption = _suggest_exemption(namespace, is_shared=is_shared)
     describe = f"kubectl --namespace {namespace} describe"
-    if webhook := _WEBHOOK.search(said):
-        if "denied the request" in said:
+    if webhook := _WEBHOOK.search(message):
+        if "denied the request" in message:
             remedy = f"{exemption} this webhook" if exemption else "do what this webhook demands"
-        elif api and _may_be_starting(api, said):
+        elif api and _may_be_starting(api, message):
             return []
         else:
             remedy = "start the server of this webhook"
         command = _build_webhook_command(api, webhook["name"])
-    elif policy := _POLICY.search(said):
+    elif policy := _POLICY.search(message):
         remedy = f"{exemption} this policy" if exemption else "do what this policy demands"
         command = (
             f"kubectl describe validatingadmissionpolicybinding {shlex.quote(policy['binding'])}"
         )
-    elif quota := _QUOTA.search(said):
+    elif quota := _QUOTA.search(message):
         remedy = "let a LimitRange give pods these values" if quota["lacks"] else "raise this quota"
         remedy += f", or {exemption} such quotas" if exemption else ""
         command = f"{describe} resourcequota {quota['name']}"
-    elif _LIMIT_RANGE.search(said):
+    elif _LIMIT_RANGE.search(message):
         remedy = f"{exemption} these limits" if exemption else "see the limits of the namespace"
         command = f"{describe} limitrange"
     else:

@@ -12,7 +12,7 @@ from typing import Any
 from kubedrill.cluster.host.docker import engine
 from kubedrill.cluster.nodes.docker import labels as docker_labels
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.cluster.nodes.docker.labels import CLUSTER, ENTRANCE, HELPER_OF
+from kubedrill.cluster.nodes.docker.labels import CLUSTER, HELPER_OF, PROXY_OF
 
 
 def find_by_address(docker: Docker, cluster: str, address: str) -> str:
@@ -71,7 +71,7 @@ def _is_part_of(cluster: str, container: Mapping[str, Any]) -> bool:
     """Return whether a container is a node or proxy of the cluster, or a temporary container."""
     labels = container.get("Labels") or {}
     is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
-    is_proxy_or_helper = cluster in (labels.get(ENTRANCE), labels.get(HELPER_OF))
+    is_proxy_or_helper = cluster in (labels.get(PROXY_OF), labels.get(HELPER_OF))
     return is_node or is_proxy_or_helper or TEMPORARY_LABEL in labels
 
 

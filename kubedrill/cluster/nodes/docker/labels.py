@@ -37,7 +37,7 @@ IMAGES = "kubedrill.images"
 HELPER_OF = "kubedrill.helps"
 # Label of the HTTP proxy through which a cluster on a remote Docker host is reached: the cluster's
 # name.
-ENTRANCE = "kubedrill.entrance"
+PROXY_OF = "kubedrill.entrance"
 
 
 def read(docker: Docker, cluster: str) -> NetworkSpec | None:

@@ -26,10 +26,10 @@ from kubedrill.cluster.nodes.base import (
 from kubedrill.cluster.nodes.docker import (
     bridges,
     daemon_host,
-    entrance,
     guests,
     host_bridges,
     ports,
+    proxy,
     refusals,
 )
 from kubedrill.cluster.nodes.docker import labels as docker_labels
@@ -93,7 +93,7 @@ class DockerProvider:
             raise DaemonUnavailable(
                 f"this {engine.name()} is rootless, but nodes need one that runs as root",
                 evidence=[f"DOCKER_HOST={os.environ.get('DOCKER_HOST') or 'not set'}"],
-                todo=docker_check.suggest_engine_of_root(info),
+                todo=docker_check.suggest_rootful_engine(info),
             )
 
     def check_for(self, spec: ClusterSpec) -> None:
@@ -177,7 +177,7 @@ class DockerProvider:
         if network is None:
             return None
         if PROXY in network.metadata:
-            entrance.reopen(self._docker, cluster, network.metadata)
+            proxy.reopen(self._docker, cluster, network.metadata)
             ports.forward(daemon_host.locate(self._docker), cluster, network.metadata)
         self._slowness[cluster] = float(network.metadata.get(SLOWNESS, 1))
         return network
@@ -280,7 +280,7 @@ class DockerProvider:
                 return {}
             if PROXY in network.metadata:
                 location = ports.locate_cluster(daemon_host.locate(self._docker), network.metadata)
-                entrance.ensure(
+                proxy.ensure(
                     self._docker, cluster, network.subnet, network.metadata, image, location
                 )
             return network.metadata
@@ -352,7 +352,7 @@ class DockerProvider:
         """
         # Temporary containers of a killed checkpoint operation would keep volumes in use.
         self._checkpoints.drop_helpers(cluster)
-        entrance.remove(self._docker, cluster)
+        proxy.remove(self._docker, cluster)
         attempt = _RemovalAttempt(self._docker, cluster, removed)
         attempt.remove_nodes_and_volumes()
         # Remove checkpoint images after the nodes, because a restored node runs from such an image.

@@ -24,7 +24,7 @@ from kubedrill.system.shell import Result, format_command_line
 # Exit status of computer.sh if the node's state does not allow the command. The last word on stderr
 # is then the actual state.
 _WRONG_STATE_STATUS = 213
-_COMPUTER_SH = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
+_NODE_SCRIPT = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
 # Script that takes down the node's network interface, which is named `card`, so that a stopped node
 # is silent. The network namespace outlives the node, and the kernel would otherwise close its
 # connections and refuse new ones. Each boot creates a new interface. This is not part of
@@ -56,7 +56,7 @@ class PodNode(NamedNode):
     def state(self) -> State:
         """Return the node's state. A node whose pod does not run is stopped."""
         try:
-            return cast(State, self._run_in_pod([*_COMPUTER_SH, "state"]).stdout.strip())
+            return cast(State, self._run_in_pod([*_NODE_SCRIPT, "state"]).stdout.strip())
         except NoAnswer:
             return "stopped"
 
@@ -177,7 +177,7 @@ class PodNode(NamedNode):
         """Wrap a command so that the pod runs it inside the node."""
         if self._role == "control-plane":
             command = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf", *command]
-        return [*_COMPUTER_SH, "run", *command]
+        return [*_NODE_SCRIPT, "run", *command]
 
     def _run_action(self, action: str, script: str = "") -> None:
         """Run a subcommand of computer.sh, such as 'stop'.
@@ -185,7 +185,7 @@ class PodNode(NamedNode):
         Args:
             script: optional shell code to run instead, in which "$@" stands for the subcommand.
         """
-        command = [*_COMPUTER_SH, action]
+        command = [*_NODE_SCRIPT, action]
         if script:
             command = ["sh", "-c", script, "sh", *command]
         result = self._run_in_pod(command, check=False, timeout=_ACTION_SECONDS)

@@ -22,7 +22,7 @@ CLUSTER = "kubedrill.cluster"
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
 # Name of the Deployment, Service and Secret of the proxy that leads to the nodes, and its port.
-ENTRANCE = "entrance"
+PROXY_NAME = "entrance"
 PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
 _PROXY_HOST_NUMBER = 3
@@ -138,7 +138,7 @@ def _build_proxy_secret(network: NetworkSpec) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": {"name": ENTRANCE},
+        "metadata": {"name": PROXY_NAME},
         "stringData": {"ENTRANCE_LOGIN": login},
     }
 
@@ -150,8 +150,8 @@ def _build_proxy_service(node_port: int | None) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": {"name": ENTRANCE},
-        "spec": {"type": "NodePort", "selector": {"app": ENTRANCE}, "ports": [port]},
+        "metadata": {"name": PROXY_NAME},
+        "spec": {"type": "NodePort", "selector": {"app": PROXY_NAME}, "ports": [port]},
     }
 
 
@@ -159,15 +159,15 @@ def _build_proxy_deployment(namespace: str, network: NetworkSpec, image: str) ->
     address = _host_address(network.subnet, _PROXY_HOST_NUMBER)
     container = _build_container(namespace, network.subnet, address, image, subcommand="entrance")
     container["readinessProbe"] = {"tcpSocket": {"port": PORT}, "periodSeconds": 1}
-    container["envFrom"] = [{"secretRef": {"name": ENTRANCE}}]
+    container["envFrom"] = [{"secretRef": {"name": PROXY_NAME}}]
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": {"name": ENTRANCE},
+        "metadata": {"name": PROXY_NAME},
         "spec": {
-            "selector": {"matchLabels": {"app": ENTRANCE}},
+            "selector": {"matchLabels": {"app": PROXY_NAME}},
             "template": {
-                "metadata": {"labels": {"app": ENTRANCE}, "annotations": _DO_NOT_EVICT},
+                "metadata": {"labels": {"app": PROXY_NAME}, "annotations": _DO_NOT_EVICT},
                 "spec": _build_pod_spec(container, []),
             },
         },

@@ -245,7 +245,7 @@ class KubernetesProvider:
     ) -> Node:
         """Wait for a node's pod and for the cluster's proxy, then start the node."""
         node_selector = f"--field-selector=metadata.name={spec.name}"
-        proxy_selector = f"--selector=app={objects.ENTRANCE}"
+        proxy_selector = f"--selector=app={objects.PROXY_NAME}"
         for selector in (node_selector, proxy_selector):
             _await_pod(location, selector, self._abort_waits, self._clock)
         if PROXY in network.metadata:

@@ -64,7 +64,7 @@ class NodeProblems:
 
 
 def find_node_problem(node: Node, *, has_etcd_member: bool, timeout: float) -> str:
-    """Return a node's problem: _RESET, _NO_ETCD, or '' if it has none or does not respond in time."""
+    """Return _RESET, _NO_ETCD, or '' if a node has no problem or does not respond in time."""
     command = ["sh", "-c", NODE_CHECK_SCRIPT, "sh", "member" if has_etcd_member else "other"]
     try:
         return node.run(command, check=False, show=False, timeout=timeout).stdout.strip()

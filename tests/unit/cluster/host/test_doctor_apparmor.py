@@ -36,7 +36,7 @@ def load(loaded: Path, name: str, mode: str = "enforce") -> Path:
 
 def rows(provider: str = "docker") -> list[DoctorFinding]:
     spec = load_mapping({"provider": provider}, source="the test")
-    findings = doctor.examine(spec, engine_info=lambda: None, network=False, nodes=DockerHost())
+    findings = doctor.examine(spec, docker_info=lambda: None, network=False, nodes=DockerHost())
     return [finding for finding in findings if finding.name == "AppArmor"]
 
 

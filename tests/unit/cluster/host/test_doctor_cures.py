@@ -38,7 +38,7 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Install:
 
 def find_row(name: str, info: dict[str, str] | None = None, **given: Any) -> DoctorFinding | None:
     spec = load_mapping(given, source="the test")
-    rows = doctor.examine(spec, engine_info=lambda: info, network=False, nodes=DockerHost())
+    rows = doctor.examine(spec, docker_info=lambda: info, network=False, nodes=DockerHost())
     return next((row for row in rows if row.name == name), None)
 
 

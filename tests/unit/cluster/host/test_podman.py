@@ -126,7 +126,7 @@ def test_setup_installs_nothing_beside_a_silent_podman(use_socket: Callable[[str
     use_socket("podman.sock")
     commands: list[Any] = []
     with pytest.raises(MissingPrerequisite, match="Podman does not respond") as caught:
-        setup.setup(run=commands.append, start_engine=commands.append)
+        setup.setup(run=commands.append, start_docker=commands.append)
     assert commands == []
     assert caught.value.todo[-1] == f"use it: export DOCKER_HOST=unix://{podman.SOCKET}"
 

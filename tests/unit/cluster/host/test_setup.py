@@ -41,11 +41,11 @@ READY = Machine(
         (READY, []),
         (replace(READY, packages=("curl",)), ["update", "install"]),
         (replace(READY, packages=("curl",), lists_fresh=True), ["install"]),
-        (replace(READY, packages=("docker.io",), docker="silent"), ["update", "install", "engine"]),
-        (replace(READY, docker="silent"), ["engine"]),
+        (replace(READY, packages=("docker.io",), docker="silent"), ["update", "install", "docker"]),
+        (replace(READY, docker="silent"), ["docker"]),
         (replace(READY, docker="forbidden", root=False), ["group"]),
-        (replace(READY, docker="silent", root=False), ["engine", "group"]),
-        (replace(READY, docker="silent", root=False, in_group=True), ["engine"]),
+        (replace(READY, docker="silent", root=False), ["docker", "group"]),
+        (replace(READY, docker="silent", root=False, in_group=True), ["docker"]),
         (replace(READY, inotify=facts.Inotify(128, 1_000_000)), ["inotify"]),
         (replace(READY, load_bridge_filter=True), ["bridge"]),
         (replace(READY, inotify=facts.Inotify(128, 1_000_000), root=False), []),
@@ -132,7 +132,7 @@ class Recorder:
         self.lines.append(" ".join(argv))
         return Result(0, "", "")
 
-    def start_engine(self, answers: Callable[[], bool]) -> str:
+    def start_docker(self, answers: Callable[[], bool]) -> str:
         self.lines.append("ENGINE")
         return "started"
 
@@ -141,7 +141,7 @@ def test_setup_does_the_steps_in_order_and_says_so() -> None:
     recorder = Recorder()
     machine = replace(READY, packages=("docker.io",), docker="silent")
     done = setup.setup(
-        lambda: False, look=lambda _: machine, run=recorder.run, start_engine=recorder.start_engine
+        lambda: False, look=lambda _: machine, run=recorder.run, start_docker=recorder.start_docker
     )
     assert [line.split()[3] for line in recorder.lines[:2]] == ["update", "install"]
     assert recorder.lines[2] == "ENGINE"

@@ -115,7 +115,7 @@ def test_the_error_of_the_handshake_is_shown(
     with pytest.raises(MissingPrerequisite, match="certificate is not trusted"):
         setup.setup()
     assert "certificate is not trusted" in str(
-        doctor.examine(None, engine_info=lambda: None, network=False)
+        doctor.examine(None, docker_info=lambda: None, network=False)
     )
 
 

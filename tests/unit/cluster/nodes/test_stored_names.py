@@ -9,7 +9,7 @@ from kubedrill.cluster.nodes.docker import labels, provider
 def test_labels_of_containers_networks_and_volumes() -> None:
     assert {name: value for name, value in vars(labels).items() if name.isupper()} == {
         "CHANGE": "kubedrill.change",
-        "ENTRANCE": "kubedrill.entrance",
+        "PROXY_OF": "kubedrill.entrance",
         "CLUSTER": "kubedrill.cluster",
         "ROLE": "kubedrill.role",
         "ADDRESS": "kubedrill.address",

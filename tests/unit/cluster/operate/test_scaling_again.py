@@ -10,7 +10,7 @@ import scaling_world
 from fake_host import STORE
 from scaling_world import World
 
-from kubedrill.cli.commands import clusters as commands
+from kubedrill.cli.commands import up as commands
 from kubedrill.cluster.images.build import Built
 from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.kubeadm import bringup

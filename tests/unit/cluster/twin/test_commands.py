@@ -16,7 +16,7 @@ from kubeconfigs import ADMIN, login
 from lab_world import Clock
 from source_cluster import SourceCluster
 
-from kubedrill.cli.commands import clusters
+from kubedrill.cli.commands import up as up_command
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.client import Kube
 from kubedrill.cluster.kube.environment import Environment
@@ -34,7 +34,7 @@ def test_save_writes_a_directory_that_config_takes(
     production: SourceCluster, tmp_path: Path
 ) -> None:
     production.kubelets["w"]["maxPods"] = 50
-    clusters.save_twin(
+    up_command.save_twin(
         Console(),
         "production",
         str(tmp_path / "twin"),
@@ -97,7 +97,7 @@ def test_a_twin_that_cannot_start_is_saved_for_correction(
     with production.config_map("kubeadm-config") as config:
         config["apiServer"]["extraVolumes"] = [{"name": "a", "hostPath": "a", "mountPath": "/a"}]
     with pytest.raises(InvalidSpec, match="by a fault of kubedrill") as raised:
-        clusters.save_twin(
+        up_command.save_twin(
             Console(),
             "production",
             str(tmp_path),

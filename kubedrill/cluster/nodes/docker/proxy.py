@@ -23,7 +23,7 @@ from kubedrill.system.errors import KubedrillError
 from kubedrill.system.wait import until
 
 # The proxy's container is not a node, so it does not carry the label of nodes.
-LABEL = docker_labels.ENTRANCE
+LABEL = docker_labels.PROXY_OF
 _PROGRAM = "entrance"
 _PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
