@@ -13,6 +13,7 @@ import pytest
 
 from kubedrill.cli import drill_summary
 from kubedrill.cli.drill_runs.pytest_plugin import DrillItem, get_request
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cli.drill_summary import Summary
 from kubedrill.drill.comparison import attempts, page, series, wording
 from kubedrill.drill.comparison.series import RunSeries
@@ -23,7 +24,7 @@ from kubedrill.drill.results import run_directories
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.run import Scenario, discovery, runner
 from kubedrill.drill.run.lab import Lab
-from kubedrill.drill.run.request import DrillRequest
+from kubedrill.production.endpoint import endpoint_swap
 from kubedrill.system import dry_run
 from kubedrill.system.terminal.console import Console, several
 from kubedrill.system.terminal.terminal_text import printable
@@ -57,19 +58,22 @@ class SeriesSummary(Summary):
         items.clear()
         if not drills:  # its file cannot be imported
             return
-        drill = self._series.widen(drills[0].drill)
+        drill = endpoint_swap.widen(drills[0].declared_drill, self._series.endpoints)
         parent = drills[0].parent
         assert parent
         variants_and_seeds = zip(self._variant_by_run, self._seeds, strict=True)
         for number, (variant, seed) in enumerate(variants_and_seeds, 1):
             name = f"{drill.name}-{number}"
-            item = DrillItem.from_parent(parent, name=name, drill=_with_seed(drill, seed))
-            item.settings = variant.settings
-            item.endpoint = variant.endpoint
+            request = replace(
+                drills[0].request, settings=variant.settings, endpoint=variant.endpoint
+            )
+            item = DrillItem.from_parent(parent, name=name, drill=drill, request=request)
+            item.drill = _with_seed(item.drill, seed)
             item.shows_result = False
             item.run_number = number
             items.append(item)
 
+    @pytest.hookimpl(trylast=True)  # after a signal, the session ends before this
     def pytest_runtest_setup(self, item: DrillItem) -> None:
         """Print the remaining time. If each run needs a new cluster, remove the previous one."""
         earlier_runs = self._runs_begun

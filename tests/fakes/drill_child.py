@@ -11,8 +11,8 @@ import pytest
 from kubedrill.cli.commands import scenario
 from kubedrill.cli.drill_runs import child
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.results.outcomes import DrillOutcome
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import shell
 from kubedrill.system.shell import TerminalExit
 from kubedrill.system.terminal.console import Console

@@ -12,8 +12,8 @@ from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.model import Target
 from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.run.api_endpoint import ApiEndpoint
 from kubedrill.drill.run.lab import Lab
-from kubedrill.production.endpoint.running import ApiEndpoint
 
 # What a drill calls without a result.
 SILENT = re.compile(
@@ -37,7 +37,7 @@ class DrillLab:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.internal = self
-        self.endpoint = ApiEndpoint(cluster, float)
+        self.endpoint = ApiEndpoint(cluster)
         self.services = SimpleNamespace(is_rehearsal=False)
         self.probe_limits = SimpleNamespace()
         self.tainted = {node.name for node in cluster.nodes if node.role == "control-plane"}

@@ -47,6 +47,7 @@ from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Restored, Run, Sample
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.drill.run.output.narrator import Narrator
+from kubedrill.production.endpoint import running as running_endpoint
 from kubedrill.production.endpoint.layout import Host, Layout
 from kubedrill.production.endpoint.syntax import MAIN_FILES, ConfigSource
 from kubedrill.production.runbook import manifests
@@ -358,7 +359,9 @@ class RunbookWorld:
     def install_balancer(self, lab: Lab, name: str, program: str, **fields: Any) -> None:
         """Let a user's load balancer serve the API, with one program on one node."""
         host = Host(name, {MAIN_FILES[program]: ConfigSource(MAIN_FILES[program], "")}, None)
-        lab.endpoint.swapped = Layout(program, Addresses(_SUBNET), (host,), None, **fields)
+        running_endpoint.attach(lab).swapped = Layout(
+            program, Addresses(_SUBNET), (host,), None, **fields
+        )
 
     # What a runbook does
 

@@ -15,11 +15,11 @@ from pathlib import Path
 from kubedrill.cli.commands import host
 from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cluster.host import facts
 from kubedrill.drill.results import outcomes
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.run import discovery
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import paths, python, shell
 from kubedrill.system.terminal.console import Console
 

@@ -6,18 +6,18 @@ import contextlib
 import textwrap
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from kubedrill.cli.commands import host, matrix_night
 from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cluster.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.drill.nightly import default_build
 from kubedrill.drill.nightly.plan import Group, Job
 from kubedrill.drill.results import history, nights, outcomes, run_files
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.run import discovery, settings
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import dry_run
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.terminal.command_line import CommandLine
@@ -25,6 +25,13 @@ from kubedrill.system.terminal.console import Console, fail, several
 
 # The maximum length of a reason in the table, in characters.
 _MAX_REASON_LENGTH = 300
+
+
+@dataclass(frozen=True)
+class EntryGroup(Group):
+    """An entry of the user's file, with all that it asks for. The request may hold secrets."""
+
+    request: DrillRequest = field(repr=False)
 
 
 def run_jobs(
@@ -114,7 +121,7 @@ def _run_job(
         if not group.drills:  # a request without names would run all drills
             continue
         entry = history.qualify_entry(job.entry, project)
-        request = replace(group.request or _build_request(group), entry=entry)
+        request = replace(_build_request(group), entry=entry)
         launch.run_drills(request, ledger, indexes, console)
         if job.needs_default_build:
             _note_fallbacks(job, ledger, indexes, is_vm=KINDS[provider].is_vm)
@@ -144,6 +151,8 @@ def _note_fallbacks(job: Job, ledger: Ledger, indexes: range, *, is_vm: bool) ->
 
 
 def _build_request(group: Group) -> DrillRequest:
+    if isinstance(group, EntryGroup):
+        return group.request
     words = tuple(settings.words(group.settings))
     return DrillRequest(
         names=tuple(group.drills),

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from dataclasses import replace
 
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.images import build
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.cluster.nodes.docker import daemon_host
 from kubedrill.cluster.operate import cluster as clusters
-from kubedrill.drill.run import Scenario
-from kubedrill.drill.run.request import DrillRequest
+from kubedrill.drill.run import Scenario, extension
 from kubedrill.production.runbook import (
     files,
     loading,
@@ -64,10 +65,10 @@ def check(
     assert runbook
     expected_work = _find_expected_work(runbook, drills)
     runbook_files = files.collect(runbook)
-    spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
-    preparation.require_confinable(spec)
-    if runbook.upgrade_to:
-        offer.require_valid_step(spec.kubernetes, runbook.upgrade_to)
+    extensions = request.extensions
+    drill = extension.adapt_drill(drills[0], extensions)
+    spec = _find_spec(console, request, drill)
+    extension.require_supported(drill, extensions, spec)
 
     file_count = several(len(runbook_files.contents), "file")
     lines = [f"the runbook would get {file_count} of {runbook_files.directory}"]
@@ -169,9 +170,9 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
         # If the cluster cannot be read, go on: the drill will report that later.
         with contextlib.suppress(KubedrillError):
             return clusters.attach(clusters.local_platform(console).provider, request.cluster).spec
-    settings = drill.read_settings(request.config, request.settings)
-    drill = runbook_drills.choose_cluster(
-        drill, request.runbook, settings, is_new=True, has_endpoint=bool(request.endpoint)
+    extensions = replace(request, cluster="").extensions
+    drill, settings = extension.combine_settings(
+        drill, extensions, request.config, request.settings
     )
     return spec_loader.load(None, drill.within(settings).needs)
 

@@ -13,16 +13,15 @@ from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.drill_runs import launch, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cluster.config import spec
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.drill.comparison import series
 from kubedrill.drill.results import outcomes
 from kubedrill.drill.results.outcomes import DrillOutcome
-from kubedrill.drill.run import Scenario, discovery
+from kubedrill.drill.run import Scenario, discovery, extension
 from kubedrill.drill.run import settings as cluster_settings
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.drill.run.user_services.watching import Watching
-from kubedrill.production.runbook import runbook_drills
 from kubedrill.production.runbook.runbook import from_flags
 from kubedrill.production.shared.drills.elsewhere import Elsewhere, require_shared
 from kubedrill.production.survey import saving
@@ -128,7 +127,6 @@ def _check_and_run(
     runbook_plan = []
     if request.runbook:
         runbook_plan = runbooks.check(console, request, drills)
-        drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
     runs = 0  # the number of runs in a series; 0 without a series
     # A configuration file always needs a new cluster.
@@ -289,8 +287,7 @@ def _check_drill_flags(request: DrillRequest, all_drills: Sequence[Scenario]) ->
         )
     if request.fault:
         planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
-        setups = [variant.endpoint for variant in planned.variants]
-        endpoints.check_fault(request.fault, request.names, setups)
+        endpoints.check_fault(request.fault, request.names, planned.endpoints)
     if request.runbook:
         runbooks.check_flags(request.runbook, named_drills)
 
@@ -308,7 +305,8 @@ def _plan_series(
         "--service": request.watches_services,
     }
     series_flags.check(planned, drills, all_drills, cluster_flags, request.config)
-    series_flags.require_unchanged_clusters(planned, drills[0], request)
+    drill = extension.adapt_drill(drills[0], request.extensions)
+    series_flags.require_unchanged_clusters(planned, drill, request)
     return planned
 
 

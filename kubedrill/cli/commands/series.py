@@ -6,9 +6,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from kubedrill.cli.commands import endpoint
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.comparison.series import RunSeries
 from kubedrill.drill.run import Scenario
-from kubedrill.drill.run.request import DrillRequest
+from kubedrill.production.endpoint import endpoint_swap
 from kubedrill.system.errors import InvalidSpec
 
 
@@ -78,7 +79,7 @@ def check(
     for variant in series.variants:
         if variant.endpoint:
             endpoint.check(variant.endpoint, drills, all_drills, variant.settings, config)
-    drill = series.widen(drills[0])
+    drill = endpoint_swap.widen(drills[0], series.endpoints)
     if config:
         drill = drill.for_config(config)
     for variant in series.variants:

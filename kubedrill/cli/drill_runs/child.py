@@ -1,4 +1,7 @@
-"""The child process that runs a command's drills."""
+"""The child process that runs a command's drills.
+
+Slow modules are imported late, so that a signal during their import ends the process quietly.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +15,12 @@ from kubedrill.system import dry_run, endings, locks, paths
 from kubedrill.system.masking import masks
 from kubedrill.system.parent import Parent
 from kubedrill.system.terminal import command_line
-from kubedrill.system.terminal.console import mask_tracebacks
+from kubedrill.system.terminal.console import Console, mask_tracebacks
 
 if TYPE_CHECKING:
-    from kubedrill.drill.run.request import DrillRequest
+    import pytest
+
+    from kubedrill.cli.drill_runs.request import DrillRequest
 
 _EXIT_ABORTED = 1
 
@@ -42,11 +47,9 @@ def run(request: object, reply: Callable[[object], None]) -> int:
         request: the `DrillRequest` that the parent sent.
         reply: sends an object, such as the outcome of a drill, to the parent.
     """
-    # Imported late, so that a signal during these imports already ends the process quietly.
     import pytest
 
-    from kubedrill.cli.drill_runs.session import CommandSession
-    from kubedrill.drill.run.request import DrillRequest
+    from kubedrill.cli.drill_runs.request import DrillRequest
 
     assert isinstance(request, DrillRequest)
     masks.import_values(request.registered)
@@ -55,12 +58,53 @@ def run(request: object, reply: Callable[[object], None]) -> int:
         os.chdir(request.working_directory)
     _allow_project_imports(request)
     # The parent does not know the Secrets that a drill applies.
-    session = CommandSession(request, lambda message: reply(masks.SECRETS.in_data(message)))
+    session = _CommandSession(request, lambda message: reply(masks.SECRETS.in_data(message)))
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():
         pytest.main(_list_pytest_arguments(request), plugins=[session])
-    if session.is_interrupted:
+    # pytest reports a collection error as an interruption, too.
+    if session.interruption and not isinstance(session.interruption, pytest.Session.Interrupted):
         return endings.status()
-    return 0 if session.has_finished else _EXIT_ABORTED
+    has_finished = session.status in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED)
+    return 0 if has_finished else _EXIT_ABORTED
+
+
+class _CommandSession:
+    """Plugin of pytest that passes the request to the drills, and records how the session ends."""
+
+    def __init__(self, request: DrillRequest, reply: Callable[[object], None]) -> None:
+        self._request = request
+        self._reply = reply
+        self.status: int | None = None
+        self.interruption: BaseException | None = None
+
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Store the request, and register the summary that takes the place of pytest's output."""
+        from kubedrill.cli import drill_summary
+        from kubedrill.cli.drill_runs.pytest_plugin import REQUEST
+
+        config.stash[REQUEST] = self._request
+        if self._request.is_series:
+            from kubedrill.cli import drill_series
+
+            drill_series.register(config, self._request, self._reply)
+        else:
+            drill_summary.register(config, drill_summary.Summary(Console(), self._reply))
+
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Deselect ordinary tests that are in the same directories as the user's drills."""
+        from kubedrill.cli.drill_runs.pytest_plugin import DrillItem
+
+        items[:] = [item for item in items if isinstance(item, DrillItem)]
+
+    def pytest_runtest_setup(self) -> None:
+        """Start no further drill after a signal, even if the previous drill swallowed it."""
+        endings.raise_if_requested()
+
+    def pytest_keyboard_interrupt(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
+        self.interruption = excinfo.value
+
+    def pytest_sessionfinish(self, exitstatus: int) -> None:
+        self.status = exitstatus
 
 
 def _allow_project_imports(request: DrillRequest) -> None:

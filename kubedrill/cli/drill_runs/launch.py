@@ -8,9 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.results import outcomes
 from kubedrill.drill.results.outcomes import DrillOutcome
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system import endings, live_line, python, shell
 from kubedrill.system.masking import masks
 from kubedrill.system.shell import TerminalExit

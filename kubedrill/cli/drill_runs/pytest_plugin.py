@@ -23,11 +23,10 @@ from kubedrill.system.masking.controls import for_display
 from kubedrill.system.system_errors import explain_error
 
 if TYPE_CHECKING:
+    from kubedrill.cli.drill_runs.request import DrillRequest
     from kubedrill.cluster.operate.cluster import Cluster
     from kubedrill.drill.results.run import Run
     from kubedrill.drill.run.pool import Pool
-    from kubedrill.drill.run.request import DrillRequest
-    from kubedrill.production.shared.drills.elsewhere import Elsewhere
 
 REQUEST = pytest.StashKey["DrillRequest"]()
 FOLDER = "scenarios"
@@ -66,7 +65,7 @@ def _inconclusive_if_host_fails() -> Iterator[None]:
 def get_request(config: pytest.Config) -> DrillRequest:
     """Return the request of the command that started pytest, or else that of pytest's options."""
     if REQUEST not in config.stash:
-        from kubedrill.drill.run import request
+        from kubedrill.cli.drill_runs import request
 
         config.stash[REQUEST] = request.from_options(config.getoption)
     return config.stash[REQUEST]
@@ -85,19 +84,25 @@ class OwnDrills(pytest.Module):
 
 
 class DrillItem(pytest.Item):
-    """A drill as a pytest item."""
+    """A drill as a pytest item.
 
-    def __init__(self, *, drill: Scenario, **arguments: Any) -> None:
+    Attributes:
+        declared_drill: the drill as its file declares it.
+        drill: that drill, adapted by the request's extensions.
+    """
+
+    def __init__(self, *, drill: Scenario, request: DrillRequest, **arguments: Any) -> None:
+        from kubedrill.drill.run import extension
+
         super().__init__(**arguments)
-        self.drill = drill
+        self.request = request
+        self.declared_drill = drill
+        self.drill = extension.adapt_drill(drill, request.extensions)
         # The run and its directory, once there is one.
         self.ended: tuple[Run, Path] | None = None
         # What the drill would do, after a dry run.
         self.plan: dry_run.Stopped | None = None
-        self.request = get_request(self.config)
-        # `--repeat` and `--compare` override these for each of their runs (cli/drill_series.py).
-        self.settings: Sequence[str] = self.request.settings
-        self.endpoint = self.request.endpoint
+        # `--repeat` and `--compare` set these for each of their runs (cli/drill_series.py).
         self.shows_result = True
         self.run_number = 0
 
@@ -109,14 +114,21 @@ class DrillItem(pytest.Item):
     @_inconclusive_if_host_fails()
     def runtest(self) -> None:
         """Run the drill on a cluster that fits."""
+        from kubedrill.drill.faults import user_data
         from kubedrill.drill.run import runner
 
         self._skip_unless_named()
+        if self.request.endpoint and not self.drill.endpoint:
+            pytest.skip("cannot run behind another API endpoint")
+        self._apply_consent()
         try:
             # In a dry run, the first step that would change something raises `Stopped`, with the
             # plan.
-            with dry_run.explained_by(lambda: runner.describe_builds([self.drill])):
-                run, directory = self._run()
+            with (
+                dry_run.explained_by(lambda: runner.describe_builds([self.drill])),
+                user_data.applying(self.request.data_policy),
+            ):
+                run, directory = self._run_on(self._get_cluster())
         except dry_run.Stopped as plan:
             self.plan = plan
             return
@@ -124,17 +136,6 @@ class DrillItem(pytest.Item):
             self.ended = interruption.run, interruption.directory
             raise
         self._raise_unless_passed(run, directory)
-
-    def _run(self) -> tuple[Run, Path]:
-        """Run the drill on the user's own cluster (`--context`), or on a cluster of the pool."""
-        from kubedrill.drill.faults import user_data
-
-        if self.request.elsewhere:
-            return self._run_on_other_cluster(self.request.elsewhere)
-        self._choose_endpoint()
-        self._apply_consent()
-        with user_data.applying(self.request.data_policy):
-            return self._run_on(self._get_cluster())
 
     def _skip_unless_named(self) -> None:
         """Skip a drill that is slow, has no undo or needs VMs, unless the user has asked for it."""
@@ -154,12 +155,23 @@ class DrillItem(pytest.Item):
             pytest.skip(f"needs VMs; to run it: kubedrill scenario {name}")
 
     def _get_cluster(self) -> Cluster:
-        """Build the drill's binaries, and find or create a cluster with the user's settings."""
+        """Return the cluster of `--context`, or build the drill's binaries and ask the pool."""
         from kubedrill.drill.faults.errors import Unsupported
-        from kubedrill.drill.run import runner
+        from kubedrill.drill.run import extension, runner
 
         request = self.request
-        drill, settings = self._combine_settings()
+        if request.elsewhere:
+            try:
+                return request.elsewhere.attach(self.drill, request.watching)
+            except KubedrillError as error:
+                raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
+
+        drill, settings = extension.combine_settings(
+            self.drill, request.extensions, request.config, request.settings
+        )
+        conflicts = drill.conflicts(settings)
+        if conflicts:
+            raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
         try:
             runner.build(self.drill, self.pool.console)
         except KubedrillError as error:
@@ -178,44 +190,35 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
-    def _combine_settings(self) -> tuple[Scenario, dict[str, Any]]:
-        """Return the drill as adapted to the user's flags, and the user's cluster settings.
-
-        Raises:
-            DrillInconclusive: these settings conflict with the drill's needs.
-        """
-        from kubedrill.drill.run.fitting import new_cluster
-
-        drill, settings = new_cluster.combine_settings(
-            self.drill, self.request, self.settings, has_endpoint=bool(self.endpoint)
-        )
-        conflicts = drill.conflicts(settings)
-        if conflicts:
-            raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
-        return drill, settings
-
     def _run_on(self, cluster: Cluster) -> tuple[Run, Path]:
-        """Run the drill on a cluster that kubedrill created. Return the run and its directory."""
+        """Run the drill, and return the run and its directory."""
         from kubedrill.cluster.twin.running import shape
-        from kubedrill.drill.run import runner, settings
+        from kubedrill.drill.run import extension, runner, settings
         from kubedrill.drill.run.safeguards import consent
 
+        request = self.request
         # Skip the cleanup if the cluster is deleted right after this drill anyway.
         is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
-        may_destroy = self.request.has_typed_name or self.pool.has_created(cluster)
+        is_named = request.has_typed_name or request.elsewhere
+        may_destroy = is_named or self.pool.has_created(cluster)
         drill = self.drill if may_destroy else consent.with_consent_check(self.drill)
-        # Who sets a twin's nodes or endpoint asks about another cluster than its source.
-        keys = [settings.split_key(pair)[0] for pair in self.settings]
-        requested = shape.list_requested(keys, has_endpoint=bool(self.endpoint))
-        watching = self.request.watching
+        # Who sets a twin's nodes asks about another cluster than its source.
+        keys = [settings.split_key(pair)[0] for pair in request.settings]
+        accepted = (*request.watching.accepted, *shape.list_requested(keys, has_endpoint=False))
+        options = extension.RunOptions(
+            replace(request.watching, accepted=accepted),
+            runner.WITHOUT_CLEAN_UP if is_only_use else None,
+        )
         try:
+            options = extension.adapt_run(options, request.extensions)
             return runner.run(
                 drill,
                 cluster,
                 self.pool.console,
-                parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
-                watching=replace(watching, accepted=(*watching.accepted, *requested)),
-                entry=self.request.entry,
+                parts=options.parts,
+                watching=options.watching,
+                cluster_flags=options.cluster_flags,
+                entry=request.entry,
                 summary=self.shows_result,
                 is_cluster_temporary=self.pool.will_remove(cluster),
             )
@@ -224,16 +227,6 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             # This error is not from the drill itself: `runner.run` turns those into a verdict.
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
-
-    def _choose_endpoint(self) -> None:
-        """Apply `--endpoint` to the drill, or skip a drill that does not support it."""
-        from kubedrill.production.endpoint import endpoint_swap
-
-        name = self.endpoint
-        if name and not self.drill.endpoint:
-            pytest.skip("cannot run behind another API endpoint")
-        if name:
-            self.drill = endpoint_swap.with_endpoint(self.drill, name)
 
     def _apply_consent(self) -> None:
         """Keep a drill without a full undo off the cluster of $KUBEDRILL_NAME."""
@@ -246,13 +239,6 @@ class DrillItem(pytest.Item):
                 raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
         # The report's command to repeat the drill must name no cluster that the drill has spared.
         command_line.remember(self.request.command_line)
-
-    def _run_on_other_cluster(self, other_cluster: Elsewhere) -> tuple[Run, Path]:
-        request = self.request
-        try:
-            return other_cluster.run(self.drill, self.pool.console, watching=request.watching)
-        except KubedrillError as error:
-            raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _raise_unless_passed(self, run: Run, directory: Path) -> None:
         """Keep the run for the summary, and turn its verdict into the outcome of this item."""
@@ -378,16 +364,7 @@ def pytest_pycollect_makeitem(
     request = get_request(collector.config)
     if request.names and obj.name not in request.names:
         return []
-    if request.fault:
-        from kubedrill.production.endpoint.endpoint_swap import with_fault
-
-        obj = with_fault(obj, request.fault)
-    if request.runbook:
-        from kubedrill.production.runbook import runbook_drills
-
-        if runbook_drills.takes_runbook(obj):
-            obj = runbook_drills.with_runbook(obj, request.runbook)
-    return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
+    return [DrillItem.from_parent(collector, name=obj.name, drill=obj, request=request)]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -397,7 +374,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     ends. Drills with a runbook come last, because no other drill can use their cluster afterwards.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
-    kept_drills = discovery.without_replaced(drills, lambda item: item.drill)
+    kept_drills = discovery.without_replaced(drills, lambda item: item.declared_drill)
     replaced_drills = [item for item in drills if item not in kept_drills]
     if replaced_drills:
         config.hook.pytest_deselected(items=replaced_drills)
@@ -424,7 +401,9 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     # Create clusters with an audit log only if all drills test controllers. Other drills, and the
     # user of a kept cluster, may want to configure their own audit log.
     drills = [item for item in session.items if isinstance(item, DrillItem)]
-    all_test_controllers = all(item.drill.controllers and not item.endpoint for item in drills)
+    all_test_controllers = all(
+        item.drill.controllers and not item.request.endpoint for item in drills
+    )
     gets_audit_log = all_test_controllers and not (request.keep or request.config)
     # The pool's default advice is a whole command, which would lack these flags.
     has_own_files = request.endpoint or request.runbook

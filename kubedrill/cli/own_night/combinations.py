@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import scenario as command
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cli.own_night import flags
 from kubedrill.cli.task import CommandTask
 from kubedrill.cluster.config.spec import ClusterSpec, did_you_mean
@@ -18,7 +19,6 @@ from kubedrill.drill.nightly.drill_file import DrillFile, FileEntry, FileProblem
 from kubedrill.drill.run import Scenario, discovery
 from kubedrill.drill.run import settings as cluster_settings
 from kubedrill.drill.run.fitting import new_cluster
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.system.errors import InvalidSpec, KubedrillError
 from kubedrill.system.terminal.command_line import CommandLine
 from kubedrill.system.terminal.console import Console
@@ -83,7 +83,7 @@ class FileCheck:
         try:
             request = self._build_request(drill, values, variant)
             command.check_flags(request, list(self._drills.values()), say=lambda _: None)
-            spec = new_cluster.predict(drill, request)
+            spec = new_cluster.predict(drill, request.extensions, request.config, request.settings)
         except KubedrillError as error:
             return error
         if spec.kind.is_pod:

@@ -10,13 +10,14 @@ import sys
 from collections.abc import Collection
 from pathlib import Path
 
+from kubedrill.cli.commands.matrix_jobs import EntryGroup
 from kubedrill.cli.own_night import flags
 from kubedrill.cli.own_night.combinations import EntryVariant, FileCheck, Runnable
 from kubedrill.cli.task import CommandTask
 from kubedrill.cluster.config import versions
 from kubedrill.drill.nightly import config, drill_file
 from kubedrill.drill.nightly.config import Table
-from kubedrill.drill.nightly.plan import Group, Job, MatrixPlan, Skipped, estimate_own_job_minutes
+from kubedrill.drill.nightly.plan import Job, MatrixPlan, Skipped, estimate_own_job_minutes
 from kubedrill.drill.run import discovery
 from kubedrill.system import dry_run
 from kubedrill.system.errors import KubedrillError
@@ -80,7 +81,7 @@ def _build_job(name: str, combination: EntryVariant, runnable: Runnable, table: 
     return Job(
         name,
         cell,
-        (Group(combination.variant, (entry.drill,), runnable.request),),
+        (EntryGroup(combination.variant, (entry.drill,), runnable.request),),
         estimate_own_job_minutes(table, entry.drill, combination.variant),
         entry=entry.name,
         upgrade_to=_find_upgrade_version(entry.drill, runnable, table),

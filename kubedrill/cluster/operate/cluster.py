@@ -101,6 +101,11 @@ class Cluster:
         return self.slow
 
     @property
+    def is_shared(self) -> bool:
+        """Whether kubedrill did not create the cluster, and reaches it only through its API."""
+        return False
+
+    @property
     def awaits_manual_install(self) -> bool:
         """Whether a learner has yet to install Kubernetes on the nodes of `up --bare`."""
         return bool(self.installing)

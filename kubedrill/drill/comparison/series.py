@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from kubedrill.drill.run import Scenario
 from kubedrill.drill.run import settings as cluster_settings
-from kubedrill.production.endpoint import endpoint_swap
 from kubedrill.system.errors import InvalidSpec
 
 # The key of `--compare` that varies the API endpoint.
@@ -58,16 +56,10 @@ class RunSeries:
             turns += reversed(self.variants) if is_reversed else self.variants
         return turns
 
-    def widen(self, drill: Scenario) -> Scenario:
-        """Return the drill with enough nodes for every variant's endpoint, to share one cluster."""
-        for variant in self.variants:
-            if variant.endpoint:
-                # Take the node requirements of the drill behind this endpoint, but keep the
-                # original body.
-                drill = replace(
-                    endpoint_swap.with_endpoint(drill, variant.endpoint), body=drill.body
-                )
-        return drill
+    @property
+    def endpoints(self) -> list[str]:
+        """The value of `--endpoint` of each variant; '' for none."""
+        return [variant.endpoint for variant in self.variants]
 
 
 def plan(

@@ -7,15 +7,12 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.drill.nightly.config import Cell, Table
 from kubedrill.drill.run import Scenario
 from kubedrill.system.errors import InvalidSpec
-
-if TYPE_CHECKING:
-    from kubedrill.drill.run.request import DrillRequest
 
 # Version of the JSON that `kubedrill matrix --json` prints.
 SCHEMA = 1
@@ -44,12 +41,10 @@ class Group:
     Args:
         settings: the cluster's settings, in addition to what the drills declare. In the
             user's file, these are the values of the axes.
-        request: all that an entry of the user's file asks for. It may hold secrets.
     """
 
     settings: Mapping[str, Any]
     drills: tuple[str, ...]
-    request: DrillRequest | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True)

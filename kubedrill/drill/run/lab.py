@@ -45,6 +45,7 @@ from kubedrill.drill.results.run import (
     RunOmission,
 )
 from kubedrill.drill.run import timeouts, workload
+from kubedrill.drill.run.api_endpoint import ApiEndpoint
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.checks import dns as dns_check
 from kubedrill.drill.run.lab_parts import fault_block, returning
@@ -58,7 +59,6 @@ from kubedrill.drill.run.safeguards.rollbacks import Rollbacks
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.drill.run.user_services.lab_services import Services
-from kubedrill.production.endpoint.running import ApiEndpoint
 from kubedrill.system import check_results, live_line
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.system.shell import Result
@@ -106,8 +106,8 @@ class Lab:
             self, self._waiter, narrator, services, Rollbacks(self)
         )
         self.probe_limits = ProbeLimits(self, self._list_periods, services.never_had_pod)
-        self.endpoint = ApiEndpoint(cluster, now)
-        self.moments = Moments(self.hold, self.endpoint)
+        self.endpoint = ApiEndpoint(cluster)
+        self.moments = Moments(self.hold, lambda: self.endpoint.swapped)
         self.summary = ""
         self._probes_meant_down: Sequence[str] = ()
         self.requirements: list[Requirement] = []

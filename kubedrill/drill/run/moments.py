@@ -10,14 +10,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from kubedrill.production.endpoint.layout import Layout
-from kubedrill.production.endpoint.running import ApiEndpoint
+from kubedrill.drill.run.api_endpoint import OWN_CHECK_INTERVAL, EndpointLayout
 
 # Seconds between two renewals of a kubelet's Lease, and of an API server's address in its Service.
 HEARTBEAT_SECONDS = 10.0
-# Seconds between two health checks of kubedrill's load balancer, and between two renewals of a
-# controller's Lease.
-_CHECK_INTERVAL = 2.0
 _LONGEST_PAUSE = 60.0
 
 
@@ -26,38 +22,30 @@ class Moments:
 
     Args:
         hold: sleeps for the given seconds, while the measurement goes on.
-        endpoint: the API's load balancer.
+        get_users_balancer: returns the load balancer of `--endpoint`, if it serves the API.
     """
 
-    def __init__(self, hold: Callable[[float], None], endpoint: ApiEndpoint) -> None:
+    def __init__(
+        self, hold: Callable[[float], None], get_users_balancer: Callable[[], EndpointLayout | None]
+    ) -> None:
         self._hold = hold
-        self._endpoint = endpoint
+        self._get_users_balancer = get_users_balancer
         self._random: random.Random | None = None
 
     def seed(self, number: int) -> None:
         """Enable the pauses, and make them reproducible with this seed."""
         self._random = random.Random(number)
 
-    def pause(self, period: float = _CHECK_INTERVAL) -> None:
-        """Wait for a random fraction of `period` seconds, or of a longer load balancer interval."""
+    def pause(self, period: float = OWN_CHECK_INTERVAL) -> None:
+        """Wait for a random fraction of `period` seconds, or of a longer load balancer interval.
+
+        The default also covers the time between two renewals of a controller's Lease.
+        """
         if self._random is None:  # `seed` was not called, so pauses are off
             return
         periods = [period]
-        users_balancer = self._endpoint.swapped
+        users_balancer = self._get_users_balancer()
         if users_balancer:
-            periods += _list_check_intervals(users_balancer)
+            periods += users_balancer.check_intervals
         longest_period = min(max(periods), _LONGEST_PAUSE)
         self._hold(round(self._random.random() * longest_period, 2))
-
-
-def _list_check_intervals(load_balancer: Layout) -> list[float]:
-    """Return the intervals of a load balancer's health checks and VRRP advertisements."""
-    intervals = []
-    if load_balancer.proxy and load_balancer.proxy.check:
-        intervals.append(load_balancer.proxy.check.interval)
-    for host in load_balancer.hosts:
-        vrrp_instance = host.instance
-        if vrrp_instance:
-            intervals.append(vrrp_instance.advert_seconds)
-            intervals += [script.interval for script in vrrp_instance.scripts]
-    return intervals

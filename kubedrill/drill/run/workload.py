@@ -16,7 +16,6 @@ from kubedrill.drill.faults.model import Target
 from kubedrill.drill.probes.manifest import OWNER
 from kubedrill.drill.probes.resources import build_resources as build_resources
 from kubedrill.drill.run.observer import Observer
-from kubedrill.production.shared.objects import build_pod_selector
 
 NAMESPACE = "drill"
 NODE_PORT = 30080
@@ -224,8 +223,11 @@ def _list_tolerations(
 
 
 def selector(name: str) -> str:
-    """Return the label selector of a Deployment's pods, for commands across all namespaces."""
-    return build_pod_selector(name)
+    """Return the label selector of a Deployment's pods, for commands across all namespaces.
+
+    It includes OWNER, because other pods may have the same `app` label.
+    """
+    return ",".join(f"{key}={value}" for key, value in {"app": name, **OWNER}.items())
 
 
 def daemon_set(name: str, node: str) -> dict[str, Any]:

@@ -6,5 +6,5 @@ floating address, whose "holder" is the node that has it now. A "place" is a pos
 files, as FILE:LINE.
 
 Start reading with `directory.py`, which reads a set-up. `layout.py` then adapts it to a cluster,
-and `install.py` starts it there.
+and `install.py` starts it there. `endpoint_swap.py` does that around a drill.
 """

@@ -8,19 +8,22 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial, wraps
+from typing import Any
 
+from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.firewall.rules import KERNEL_NEEDS
 from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.twin.running import shape
 from kubedrill.drill.faults.injection import inject
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.run import Scenario
-from kubedrill.drill.run.checks import recovery
+from kubedrill.drill.run.extension import Extension, RunOptions
 from kubedrill.drill.run.lab import Lab
-from kubedrill.production.endpoint import causes, directory, install, layout, programs
+from kubedrill.production.endpoint import causes, directory, install, layout, programs, running
 from kubedrill.production.endpoint.directory import SetUp
 from kubedrill.production.endpoint.syntax import HAPROXY
 from kubedrill.system import live_line, parallel
@@ -47,21 +50,59 @@ def require_endpoint_support(drills: Sequence[Scenario], known: Sequence[Scenari
         )
 
 
-def with_fault(drill: Scenario, name: str) -> Scenario:
-    """Return the drill `endpoint-failover`, restricted to the one fault that `--fault` names."""
-    body: Callable[..., object] = drill.body
-    body_with_fault = partial(body, harms=[causes.FAULTS[name]])
-    return replace(drill, body=wraps(body)(body_with_fault))
+@dataclass(frozen=True)
+class EndpointExtension(Extension):
+    """Runs a drill behind the set-up of this name or directory."""
+
+    name: str
+
+    def adapt_drill(self, drill: Scenario) -> Scenario:
+        return with_endpoint(drill, self.name)
+
+    def adapt_needs(self, drill: Scenario, settings: Mapping[str, Any]) -> Scenario:
+        """Restore the set-up's nodes, if an earlier extension has made the cluster smaller."""
+        return _with_nodes_for(drill, directory.read(self.name))
+
+    def require_supported(self, drill: Scenario, spec: ClusterSpec) -> None:
+        if self.name != directory.DEFAULT:
+            install.require_supported_cluster(spec)
+
+    def adapt_run(self, options: RunOptions) -> RunOptions:
+        """Accept that a twin lacks its source's load balancer: the user asks about another."""
+        accepted = (*options.watching.accepted, *shape.list_requested([], has_endpoint=True))
+        return replace(options, watching=replace(options.watching, accepted=accepted))
+
+
+@dataclass(frozen=True)
+class SingleFault(Extension):
+    """Restricts the drill `endpoint-failover` to the one fault that `--fault` names."""
+
+    name: str
+
+    def adapt_drill(self, drill: Scenario) -> Scenario:
+        body: Callable[..., object] = drill.body
+        body_with_fault = partial(body, harms=[causes.FAULTS[self.name]])
+        return replace(drill, body=wraps(body)(body_with_fault))
+
+
+def widen(drill: Scenario, names: Sequence[str]) -> Scenario:
+    """Return the drill with its own function, and a cluster that suits all these set-ups."""
+    for name in filter(None, names):
+        drill = replace(with_endpoint(drill, name), body=drill.body)
+    return drill
+
+
+def _with_nodes_for(drill: Scenario, setup: SetUp) -> Scenario:
+    needs = layout.arrange(setup).needs
+    # Settings that the set-up needs are no longer optional for the drill.
+    prefers = tuple(key for key in drill.prefers if key not in needs)
+    return replace(drill.within(needs), prefers=prefers)
 
 
 def with_endpoint(drill: Scenario, name: str) -> Scenario:
     """Return a copy of a drill that runs behind the named set-up, and has enough nodes for it."""
     setup = directory.read(name)
-    needs = layout.arrange(setup).needs
-    # Settings that the set-up needs are no longer optional for the drill.
-    prefers = tuple(key for key in drill.prefers if key not in needs)
-    drill_with_needs = drill.within(needs)
-    enlarged_drill = replace(drill_with_needs, prefers=prefers)
+    enlarged_drill = _with_nodes_for(drill, setup)
     # The default set-up is the cluster's own load balancer, so nothing has to be swapped.
     if name == directory.DEFAULT:
         return enlarged_drill
@@ -77,7 +118,7 @@ def with_endpoint(drill: Scenario, name: str) -> Scenario:
 def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
     """Serve the API through a set-up, in place of the cluster's load balancer, during a block."""
     cluster = lab.cluster
-    endpoint = lab.endpoint
+    endpoint = running.attach(lab)
     swap = _prepare_swap(lab, setup)
     # The stacks unwind in reverse order: first the swap is undone, and then `after_undo` runs.
     with contextlib.ExitStack() as after_undo, contextlib.ExitStack() as undo_stack:
@@ -105,7 +146,7 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
 def _prepare_swap(lab: Lab, setup: SetUp) -> install.SwapEndpoint:
     """Assign the set-up's programs to nodes, fetch them, and return the change to inject."""
     cluster = lab.cluster
-    endpoint = lab.endpoint
+    endpoint = running.attach(lab)
     install.require_supported_cluster(cluster.spec)
     setup_layout = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
     lab.say(f"the API endpoint is {setup.name}:")
@@ -124,8 +165,8 @@ def _prepare_swap(lab: Lab, setup: SetUp) -> install.SwapEndpoint:
 
 def _await_working_endpoint(lab: Lab) -> None:
     """Raise Inconclusive unless the set-up serves the API, and its checks find it healthy."""
-    endpoint = lab.endpoint
-    lab.hold(recovery.seconds_to_settle(endpoint.layout))
+    endpoint = running.attach(lab)
+    lab.hold(endpoint.layout.settle_seconds)
     stopped_programs = endpoint.list_stopped()
     if stopped_programs:
         host, program = stopped_programs[0]
@@ -204,7 +245,7 @@ def _has_synced(node: Node) -> bool:
 
 def _explain_checks(lab: Lab) -> list[str]:
     """Return the failing health checks, and their output on the first load balancer node."""
-    endpoint = lab.endpoint
+    endpoint = running.attach(lab)
     failing_checks = endpoint.list_failing_checks()
     if not failing_checks:
         return []
@@ -213,7 +254,7 @@ def _explain_checks(lab: Lab) -> list[str]:
 
 def _explain_unreachable_api(lab: Lab) -> list[str]:
     """Return evidence for why the API does not respond through the set-up."""
-    endpoint = lab.endpoint
+    endpoint = running.attach(lab)
     first_host = endpoint.layout.hosts[0]
     proxy = endpoint.layout.proxy
     lines = _explain_checks(lab)

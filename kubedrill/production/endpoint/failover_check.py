@@ -22,7 +22,7 @@ from kubedrill.drill.judge.verdict import InterruptedWithResults, Unmet
 from kubedrill.drill.results.run import Failover, Recovery, Requirement, Window
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.lab import Lab
-from kubedrill.production.endpoint import causes
+from kubedrill.production.endpoint import causes, running
 from kubedrill.production.endpoint.causes import Harm, SlowFailover
 from kubedrill.production.endpoint.faults import CutLinks, StopApiServer
 from kubedrill.system import live_line
@@ -67,7 +67,7 @@ class FailoverCheck:
 
     def __init__(self, lab: Lab, within: float) -> None:
         self._lab = lab
-        self._endpoint = lab.endpoint
+        self._endpoint = running.attach(lab)
         api_limit = lab.probe_limits.pop_user_limit("api-read", RECOVERY_TIME, within)
         # The seconds that each probe may take to recover.
         self._limits = dict.fromkeys(PROBES, api_limit)

@@ -37,6 +37,8 @@ EXAMPLE_ADDRESSES = Addresses(IPv4Network("172.28.0.0/24"))
 _SPARE_HOST_NUMBERS = range(41, 61)
 _UNUSED_HOST_NUMBER = 9
 _MAX_NODES = 5
+# Seconds for which a drill waits at most until keepalived has chosen the holder of its address.
+_LONGEST_ELECTION = 60
 # A directive `server` of HAProxy or nginx.
 _SERVER = re.compile(r"(?m)((?:^|[;{])[ \t]*server[ \t]+[^;{\n]+)")
 # Addresses that name no machine, and are never mapped: 0.0.0.0, loopback, multicast and netmasks.
@@ -113,6 +115,38 @@ class Layout:
     def instances(self) -> dict[str, Instance]:
         """keepalived's instance on each node that has one."""
         return {host.node: host.instance for host in self.hosts if host.instance}
+
+    @property
+    def check_intervals(self) -> tuple[float, ...]:
+        """The seconds between health checks, and between VRRP advertisements."""
+        intervals = []
+        if self.proxy and self.proxy.check:
+            intervals.append(self.proxy.check.interval)
+        for instance in self.instances.values():
+            intervals.append(instance.advert_seconds)
+            intervals += [script.interval for script in instance.scripts]
+        return tuple(intervals)
+
+    @property
+    def settle_seconds(self) -> float:
+        """How long keepalived needs to choose the node for its floating address."""
+        seconds_of_hosts = [0.0]
+        for instance in self.instances.values():
+            rise_seconds = max(
+                (script.rise * script.interval for script in instance.scripts), default=0
+            )
+            # The health scripts must pass, a backup must miss up to four VRRP advertisements, and
+            # the preemption delay must end.
+            seconds_of_hosts.append(
+                rise_seconds + 4 * instance.advert_seconds + instance.preempt_delay
+            )
+        return min(max(seconds_of_hosts) + 1, _LONGEST_ELECTION)
+
+    @property
+    def rise_seconds(self) -> float:
+        """How long the proxy checks a recovered server before it uses that server again."""
+        check = self.proxy.check if self.proxy else None
+        return check.rise * check.interval if check else 0
 
     @property
     def redirect_target(self) -> str:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from ipaddress import IPv4Network
 
@@ -13,50 +11,39 @@ from kubedrill.cluster.kube.components import loadbalancer
 from kubedrill.cluster.kube.network import Addresses
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.network import Partition
-from kubedrill.drill.probes.access import access
-from kubedrill.drill.probes.http import Link, SocketAddress, Unanswered
-from kubedrill.drill.results.run import AddressHolder, Failover, FaultSpan
-from kubedrill.production.endpoint import install, node_files, proxies, vrrp
+from kubedrill.drill.results.run import AddressHolder, FaultSpan
+from kubedrill.drill.run.api_endpoint import ApiEndpoint
+from kubedrill.drill.run.lab import Lab
+from kubedrill.production.endpoint import causes, install, node_files, proxies, vrrp
 from kubedrill.production.endpoint.directory import DEFAULT
 from kubedrill.production.endpoint.faults import CutLinks
 from kubedrill.production.endpoint.layout import BALANCER, CONTROL_PLANE, Host, Layout
 from kubedrill.production.endpoint.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, ConfigSource
 
-# This many connections are enough to reach every API server in use, although the test's other
-# clients connect in between.
-_CONNECTION_COUNT = 15
 # A line of keepalived's log with the result of a check script.
 _SCRIPT_RESULT = re.compile(
     r"VRRP_Script\((?P<script>\S+)\) (?P<outcome>succeeded|failed|timed_out).*"
 )
 
 
-class ApiEndpoint:
-    """The API endpoint during one test. Methods return the full names of nodes.
+class SetUpEndpoint(ApiEndpoint):
+    """An API endpoint with its configuration files: the user's, or else the cluster's own.
 
     `now` returns the seconds since the test began.
-
-    Attributes:
-        swapped: the set-up of `--endpoint`; None while the cluster's own HAProxy serves.
-        holders: the periods in which each node held the floating address, for the report.
-        failovers: the measured failovers, for the report. The test fills this list.
     """
 
+    swapped: Layout | None = None
+
     def __init__(self, cluster: Cluster, now: Callable[[], float]) -> None:
-        self._cluster = cluster
+        super().__init__(cluster)
         self._now = now
-        self.swapped: Layout | None = None
-        self.holders: list[AddressHolder] = []
-        self.failovers: list[Failover] = []
 
     @property
     def layout(self) -> Layout:
-        """The set-up that serves the API."""
         return self.swapped or self._built_in_layout
 
     @property
     def floats(self) -> bool:
-        """Whether the API has a floating address."""
         return bool(self.swapped and self.swapped.floating)
 
     @cached_property
@@ -76,10 +63,6 @@ class ApiEndpoint:
             DEFAULT, self.addresses, hosts, proxies.find_api_proxy(files), control_planes=planes
         )
 
-    @cached_property
-    def _api_address(self) -> SocketAddress:
-        return access(self._cluster.admin_conf()).endpoint()
-
     def list_nodes(self) -> list[str]:
         """Return the nodes that run the endpoint's programs."""
         return [self._cluster.node(host.node).name for host in self.layout.hosts]
@@ -91,52 +74,8 @@ class ApiEndpoint:
         show = ("ip", "-oneline", "address", "show", "to", f"{self.addresses.floating}/32")
         return [node for node in self.list_nodes() if self._run(node, *show)]
 
-    def list_servers(self) -> list[str]:
-        """Return the control planes that new connections reach now, by their certificates."""
-        reached = []
-        for node, link in self._open_connections():
-            reached.append(node)
-            link.close()
-        # Sort by name, but put the nodes that were reached only once last: the first node of the
-        # result should be one that clients really use.
-        return sorted(set(reached), key=lambda node: (reached.count(node) < 2, node))
-
-    def connect_to(self, node: str) -> Link | None:
-        """Return a connection through the endpoint to one control plane, if one gets there."""
-        # Keep the other connections open meanwhile. A proxy that balances by the number of
-        # connections would otherwise choose the same server every time.
-        with contextlib.ExitStack() as others:
-            for reached, link in self._open_connections():
-                if reached == node:
-                    return link
-                others.callback(link.close)
-        return None
-
-    def _open_connections(self) -> Iterator[tuple[str, Link]]:
-        """Open TLS connections to the endpoint, and yield each with the node that it reached.
-
-        The node is recognized by the names in its certificate. The caller must close the
-        connections.
-        """
-        nodes = {node.name for node in self._cluster.nodes}
-        for _ in range(_CONNECTION_COUNT):
-            try:
-                deadline = time.monotonic() + self._cluster.limit(1)  # 1 s, more on slow nodes
-                link = Link(self._api_address, deadline)
-            except Unanswered:
-                continue
-            nodes_in_certificate = nodes.intersection(link.list_names())
-            if nodes_in_certificate:
-                yield min(nodes_in_certificate), link
-            else:
-                link.close()
-
     def choose_control_plane(self, preferred: str) -> str:
-        """Return the control plane whose loss would affect clients most.
-
-        That is the holder of the floating address, or else a node that gets connections. Among
-        equal candidates, `preferred` is chosen.
-        """
+        """Return the holder of the floating address, or else a node that gets connections."""
         if not self.swapped:  # the cluster's own HAProxy depends on no single control plane
             return preferred
         holders = [
@@ -148,8 +87,10 @@ class ApiEndpoint:
         return candidates[0]
 
     def seal(self, cut: Partition) -> Partition:
-        """Return a partition that also blocks the floating address, if there is one."""
         return CutLinks(cut.node, cut.others, cut.direction) if self.floats else cut
+
+    def explain_slow_etcd_outage(self) -> list[str]:
+        return causes.explain_slow_etcd_outage(self.layout) or [causes.UNKNOWN_CAUSE]
 
     def list_stopped(self) -> list[tuple[Host, str]]:
         """Return each program that should run and does not, with its node."""
@@ -217,6 +158,13 @@ class ApiEndpoint:
     def _run(self, node: str, *argv: str) -> str:
         timeout = self._cluster.limit(30)
         return self._cluster.node(node).run(argv, check=False, show=False, timeout=timeout).stdout
+
+
+def attach(lab: Lab) -> SetUpEndpoint:
+    """Make the drill's endpoint one that knows its configuration files, and return it."""
+    if not isinstance(lab.endpoint, SetUpEndpoint):
+        lab.endpoint = SetUpEndpoint(lab.cluster, lab.now)
+    return lab.endpoint
 
 
 def parse_holding_periods(

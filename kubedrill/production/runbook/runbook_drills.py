@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial, wraps
 from typing import Any
 
+from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.drill.run import Scenario
+from kubedrill.drill.run.extension import Extension
+from kubedrill.production.runbook import preparation
 from kubedrill.production.runbook.runbook import Runbook
 from kubedrill.production.runbook.upgrades import offer
+from kubedrill.system.errors import InvalidSpec
 
 _TITLE_WITH_RUNBOOK = "Run the playbook or script of --runbook, and judge its work."
 
@@ -32,29 +36,47 @@ def with_runbook(drill: Scenario, runbook: Runbook) -> Scenario:
     return replace(drill, title=title, body=body_with_runbook, runbook=True, reuse=False)
 
 
-def choose_cluster(
-    drill: Scenario,
-    runbook: Runbook | None,
-    settings: Mapping[str, Any],
-    *,
-    is_new: bool,
-    has_endpoint: bool,
-) -> Scenario:
-    """Return a copy of a drill whose cluster settings suit its runbook.
-
-    The user's number of control planes replaces the drill's minimum. For `--upgrade-to`, a new
-    cluster starts one minor version below the target, unless the user has set a version.
+@dataclass(frozen=True)
+class RunbookExtension(Extension):
+    """The extension of drills that run a runbook.
 
     Args:
-        settings: the cluster settings that the user has given.
-        is_new: whether the user has named no existing cluster.
-        has_endpoint: whether `--endpoint` is used. Its load balancer decides the number of nodes.
+        runbook: that of `--runbook`; None if the drill runs its own example.
+        is_cluster_new: whether the user has named no existing cluster.
     """
-    if not drill.runbook:
+
+    runbook: Runbook | None
+    is_cluster_new: bool = True
+
+    def adapt_drill(self, drill: Scenario) -> Scenario:
+        if self.runbook and takes_runbook(drill):
+            return with_runbook(drill, self.runbook)
         return drill
-    needs = dict(drill.needs)
-    if "controlPlanes" in settings and not has_endpoint:
-        needs["controlPlanes"] = settings["controlPlanes"]
-    if runbook and runbook.upgrade_to and is_new and "kubernetes" not in settings:
-        needs["kubernetes"] = offer.choose_start_version(runbook.upgrade_to)
-    return replace(drill, needs=needs)
+
+    def adapt_needs(self, drill: Scenario, settings: Mapping[str, Any]) -> Scenario:
+        """Let the user's number of control planes replace the drill's minimum.
+
+        For `--upgrade-to`, a new cluster starts one minor version below the target, unless the user
+        has set a version.
+        """
+        if not drill.runbook:
+            return drill
+        needs = dict(drill.needs)
+        if "controlPlanes" in settings:
+            needs["controlPlanes"] = settings["controlPlanes"]
+        if self._target and self.is_cluster_new and "kubernetes" not in settings:
+            needs["kubernetes"] = offer.choose_start_version(self._target)
+        return replace(drill, needs=needs)
+
+    def require_supported(self, drill: Scenario, spec: ClusterSpec) -> None:
+        if drill.runbook:
+            preparation.require_confinable(spec)
+        target = self._target
+        if self.is_cluster_new and target == spec.kubernetes:
+            raise InvalidSpec(f"the cluster has {target}, so {target} is no upgrade")
+        if target:
+            offer.require_valid_step(spec.kubernetes, target)
+
+    @property
+    def _target(self) -> str:
+        return self.runbook.upgrade_to if self.runbook else ""

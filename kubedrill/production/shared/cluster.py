@@ -49,6 +49,10 @@ class ForeignCluster(Cluster):
     on_nodes: bool = False
 
     @property
+    def is_shared(self) -> bool:
+        return True
+
+    @property
     def server(self) -> str:
         """URL of the API."""
         return self.login.server

@@ -25,10 +25,11 @@ from kubedrill.drill.faults.model import (
 from kubedrill.drill.faults.node.nodes import KillNode
 from kubedrill.drill.faults.node.scheduling import Drain
 from kubedrill.drill.faults.pods import StaticPod
+from kubedrill.drill.run import workload
 from kubedrill.production.shared import hand, rights
 from kubedrill.production.shared.cluster import ForeignCluster
 from kubedrill.production.shared.doctor import list_nodes
-from kubedrill.production.shared.objects import adapt_object, build_pod_selector
+from kubedrill.production.shared.objects import adapt_object
 from kubedrill.production.shared.platform import platforms
 
 _RUN_AFTER_ONE_SECOND = (
@@ -96,7 +97,7 @@ def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
     instead.
     """
     if isinstance(fault, Drain):
-        return replace(fault, only=build_pod_selector("hello"))
+        return replace(fault, only=workload.selector("hello"))
     if isinstance(fault, KillNode):
         node_platform = platforms(list_nodes(cluster.login.kubectl))[fault.subject]
         return SilenceNode(fault.node, node_platform.kubelet)

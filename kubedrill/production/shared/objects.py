@@ -64,15 +64,6 @@ def _build_affinity(node_names: Sequence[str]) -> dict[str, Any]:
     return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
 
 
-def build_pod_selector(app: str) -> str:
-    """Return a label selector for a drill's pods of one application.
-
-    It includes OWNER, because a drain applies it in all namespaces, where other pods may have the
-    same `app` label.
-    """
-    return _to_selector({"app": app, **OWNER})
-
-
 def _to_selector(labels: Mapping[str, str]) -> str:
     return ",".join(f"{key}={value}" for key, value in labels.items())
 

@@ -20,7 +20,7 @@ from invoke.program import Program
 
 from kubedrill.cli import invoke, main
 from kubedrill.cli.commands import scenario
-from kubedrill.drill.run.request import DrillRequest
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.system import paths
 from kubedrill.system.errors import InvalidSpec
 

@@ -18,12 +18,12 @@ from source_cluster import SourceCluster
 
 from kubedrill.cli.commands import scenario
 from kubedrill.cli.drill_runs import document, source_workloads
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.results import run as runs
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.run import discovery
 from kubedrill.drill.run.discovery import load_drills
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.production.survey import saving
 from kubedrill.system import dry_run
 from kubedrill.system.shell import TerminalExit

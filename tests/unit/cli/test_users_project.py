@@ -55,7 +55,7 @@ def test_pythonpath_of_the_projects_tests_hides_no_library(tmp_path: Path) -> No
     start = """
 from pathlib import Path
 from kubedrill.cli.drill_runs import child
-from kubedrill.drill.run.request import DrillRequest
+from kubedrill.cli.drill_runs.request import DrillRequest
 
 child.run(DrillRequest(("mine",), directories=(Path.cwd() / "scenarios",), is_dry=True), print)
 """

@@ -16,7 +16,6 @@ from kubedrill.drill.faults.model import Fault, NotUndone
 from kubedrill.drill.run.checks import baseline, disk_steps
 from kubedrill.drill.run.checks.disk_steps import DiskStep
 from kubedrill.drill.run.lab import Lab
-from kubedrill.production.endpoint import causes
 from kubedrill.system import live_line, parallel
 from kubedrill.system.errors import TimedOut
 
@@ -79,8 +78,7 @@ class DiskCheck:
         lab.probe_limits.explanations_by_probe[_ENDPOINT_PING] = reachable_periods
         lab.require_downtime(_ENDPOINT_PING, at_most)
         if lab.requirements[-1].state == "not met":
-            known_causes = causes.explain_slow_etcd_outage(lab.endpoint.layout)
-            for cause in known_causes or [causes.UNKNOWN_CAUSE]:
+            for cause in lab.endpoint.explain_slow_etcd_outage():
                 lab.note(f"cause: {cause}")
 
     def calibrate(self) -> None:

@@ -17,7 +17,6 @@ from kubedrill.drill.judge import quorum
 from kubedrill.drill.judge.quorum import Explanation
 from kubedrill.drill.judge.recoveries import SUCCESSES_NEEDED
 from kubedrill.drill.run.lab import Lab, names
-from kubedrill.production.endpoint.layout import Layout
 from kubedrill.system.errors import TimedOut
 from kubedrill.system.wait import CheckResult
 
@@ -29,8 +28,6 @@ _SILENCE_SECONDS = 2
 _OPEN_REQUEST_SECONDS = 1
 # Seconds for which a proxy without checks may skip a server that has failed.
 _SKIPPED_SERVER_SECONDS = 15
-# Seconds for which a drill waits at most until keepalived has chosen the holder of its address.
-_LONGEST_ELECTION = 60
 # Seconds for a network plugin on a node that has booted. Cilium's agent compiles its programs
 # again.
 PLUGIN_RESTART = 300
@@ -193,35 +190,14 @@ def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
     A proxy may prefer one server for good, so a timeout is no failure.
     """
     layout = lab.endpoint.layout
-    lab.hold(seconds_to_settle(layout))
-    health_check = layout.proxy.check if layout.proxy else None
-    within: float = _SKIPPED_SERVER_SECONDS
-    if health_check:
-        # `rise` is the number of successful checks after which the proxy uses a server again.
-        within += health_check.rise * health_check.interval
+    lab.hold(layout.settle_seconds)
+    within = _SKIPPED_SERVER_SECONDS + layout.rise_seconds
 
     def are_used(used_servers: Sequence[str]) -> CheckResult:
         return len(used_servers) >= len(servers), ", ".join(used_servers)
 
     with contextlib.suppress(TimedOut):
         lab.internal.expect_quietly(lab.endpoint.list_servers, are_used, within=within, every=2)
-
-
-def seconds_to_settle(layout: Layout) -> float:
-    """Return the seconds that keepalived needs to choose the node for its floating address."""
-    seconds_of_hosts = [0.0]
-    for host in layout.hosts:
-        instance = host.instance  # keepalived's VRRP instance
-        if instance:
-            rise_seconds = max(
-                (script.rise * script.interval for script in instance.scripts), default=0
-            )
-            # The health scripts must pass, a backup must miss up to four VRRP advertisements, and
-            # the preemption delay must end.
-            seconds_of_hosts.append(
-                rise_seconds + 4 * instance.advert_seconds + instance.preempt_delay
-            )
-    return min(max(seconds_of_hosts) + 1, _LONGEST_ELECTION)
 
 
 def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> None:

@@ -3,34 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from pathlib import Path
 
 from kubedrill.cluster.config.network_plugin import HOW_TO_INSTALL
 from kubedrill.cluster.config.spec import ClusterSpec
-from kubedrill.drill.run import Scenario
+from kubedrill.drill.run import Scenario, extension
+from kubedrill.drill.run.extension import Extension
 from kubedrill.drill.run.fitting import pod_nodes
-from kubedrill.drill.run.request import DrillRequest
-from kubedrill.production.endpoint import endpoint_swap
-from kubedrill.production.runbook import preparation, runbook_drills
-from kubedrill.production.runbook.upgrades import offer
 from kubedrill.system.errors import InvalidSpec, MissingPrerequisite
-
-
-def combine_settings(
-    drill: Scenario, request: DrillRequest, pairs: Sequence[str], *, has_endpoint: bool
-) -> tuple[Scenario, dict[str, Any]]:
-    """Return the drill as adapted to the user's flags, and the user's cluster settings.
-
-    Args:
-        pairs: the values of `--setting`, which a series changes for each run.
-    """
-    settings = drill.read_settings(request.config, pairs)
-    if request.config:
-        drill = drill.for_config(request.config)
-    drill = runbook_drills.choose_cluster(
-        drill, request.runbook, settings, is_new=not request.cluster, has_endpoint=has_endpoint
-    )
-    return drill, settings
 
 
 def require_room_for_pods(drill: Scenario, spec: ClusterSpec) -> None:
@@ -51,14 +31,12 @@ def require_pod_network(spec: ClusterSpec) -> None:
         )
 
 
-def predict(drill: Scenario, request: DrillRequest) -> ClusterSpec:
-    """Return the cluster that a request would create, or raise if the drill cannot run on it."""
-    if request.runbook:
-        drill = runbook_drills.with_runbook(drill, request.runbook)
-    if request.endpoint:
-        drill = endpoint_swap.with_endpoint(drill, request.endpoint)
-    has_endpoint = bool(request.endpoint)
-    drill, settings = combine_settings(drill, request, request.settings, has_endpoint=has_endpoint)
+def predict(
+    drill: Scenario, extensions: Sequence[Extension], config: Path | None, pairs: Sequence[str]
+) -> ClusterSpec:
+    """Return the cluster that a run would create, or raise if the drill cannot run on it."""
+    drill = extension.adapt_drill(drill, extensions)
+    drill, settings = extension.combine_settings(drill, extensions, config, pairs)
     conflicts = drill.conflicts(settings)
     if conflicts:
         raise InvalidSpec(f"{drill.name} {'; '.join(conflicts)}")
@@ -66,11 +44,5 @@ def predict(drill: Scenario, request: DrillRequest) -> ClusterSpec:
     spec = drill.spec("drill")
     require_room_for_pods(drill, spec)
     require_pod_network(spec)
-    if drill.runbook:
-        preparation.require_confinable(spec)
-    target = request.runbook.upgrade_to if request.runbook else ""
-    if target == spec.kubernetes:
-        raise InvalidSpec(f"the cluster has {target}, so {target} is no upgrade")
-    if target:
-        offer.require_valid_step(spec.kubernetes, target)
+    extension.require_supported(drill, extensions, spec)
     return spec

@@ -23,7 +23,6 @@ from kubedrill.drill.results.run import Window
 from kubedrill.drill.run.recording import pod_watch
 from kubedrill.drill.run.recording.node_watch import NodeWatch
 from kubedrill.drill.run.recording.pod_watch import PodWatch
-from kubedrill.production.shared.cluster import ForeignCluster
 
 _States = tuple[StateSpan, ...]
 
@@ -69,7 +68,7 @@ class HistoryRecorder:
         cluster = self._cluster
         # Do not poll the nodes of a shared cluster: the API cannot tell whether a machine is off.
         # Their state stays unknown.
-        nodes = () if isinstance(cluster, ForeignCluster) else cluster.nodes
+        nodes = () if cluster.is_shared else cluster.nodes
         members = [node.name for node in etcd.etcd_nodes(nodes)]
         for node in nodes:
             self._node_watches[node.name] = NodeWatch(

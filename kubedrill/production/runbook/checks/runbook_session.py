@@ -16,6 +16,7 @@ from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
 from kubedrill.drill.results.run import FaultSpan, RunOmission
 from kubedrill.drill.run.lab import Lab
+from kubedrill.production.endpoint import running as running_endpoint
 from kubedrill.production.runbook import (
     blocked,
     evidence,
@@ -137,7 +138,7 @@ class RunbookSession:
         addresses = {self._shorten_node_name(node.name): node.address for node in cluster.nodes}
         endpoint = addresses.get("load-balancer", addresses["control-plane-1"])
         if self._lab.endpoint.floats:
-            endpoint = self._lab.endpoint.addresses.floating
+            endpoint = running_endpoint.attach(self._lab).addresses.floating
         return {**addresses, "endpoint": endpoint}
 
     def _shorten_node_name(self, node: str) -> str:

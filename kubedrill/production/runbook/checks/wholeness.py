@@ -13,6 +13,7 @@ from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate import lifecycle
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.lab import Lab, names
+from kubedrill.production.endpoint import running
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.wait import CheckResult
 
@@ -81,7 +82,7 @@ def list_stopped_balancers(lab: Lab) -> list[str]:
     # Ignore a node that is down: the health check reports it.
     with contextlib.suppress(KubedrillError):
         has_users_balancer = bool(lab.endpoint.swapped)
-        stopped_programs = lab.endpoint.list_stopped() if has_users_balancer else []
+        stopped_programs = running.attach(lab).list_stopped() if has_users_balancer else []
         return [f"{program} is stopped on {host.node}" for host, program in stopped_programs]
     return []
 

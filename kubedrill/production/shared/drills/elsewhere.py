@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
-from pathlib import Path
 
 from kubedrill.cluster.images.nodes.store import HELLO
-from kubedrill.drill.results.run import Run
-from kubedrill.drill.run import Scenario, runner
+from kubedrill.drill.run import Scenario
+from kubedrill.drill.run.extension import Extension, RunOptions
 from kubedrill.drill.run.output import result_screen
 from kubedrill.drill.run.safeguards.stop_when import Limit
 from kubedrill.drill.run.user_services.watching import Watching
@@ -19,11 +18,10 @@ from kubedrill.production.shared.drills.remote_lab import PARTS, RemoteLab
 from kubedrill.production.shared.login import Login
 from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec
-from kubedrill.system.terminal.console import Console
 
 
 @dataclass(frozen=True)
-class Elsewhere:
+class Elsewhere(Extension):
     """The command-line options that name a shared cluster, and limit what drills may do to it.
 
     Args:
@@ -64,28 +62,17 @@ class Elsewhere:
                 options.append(f"--drill-{name}={value}")
         return options
 
-    def run(
-        self,
-        drill: Scenario,
-        console: Console,
-        *,
-        watching: Watching | None = None,
-    ) -> tuple[Run, Path]:
-        """Run a drill on this cluster, and return the run with the directory of its report."""
-        require_shared([drill], self.allow)
-        services = watching.services if watching else ()
+    def adapt_run(self, options: RunOptions) -> RunOptions:
+        """Use the runner's parts for shared clusters, with the limit on outages."""
+        services = options.watching.services
         limit = Limit.parse_outage(self.stop_when, services) if self.stop_when else None
-        cluster = self._attach_for(drill)
-        rights.require_probe_secret(cluster.login.kubectl, services)
-        # Tell the runner to use its classes for shared clusters, with the limit on outages.
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
         flags = result_screen.cluster_flags("", self.context, self.kubeconfig)
-        return runner.run(
-            drill, cluster, console, parts=parts, watching=watching, cluster_flags=flags
-        )
+        return replace(options, parts=parts, cluster_flags=flags)
 
-    def _attach_for(self, drill: Scenario) -> foreign_cluster.ForeignCluster:
+    def attach(self, drill: Scenario, watching: Watching) -> foreign_cluster.ForeignCluster:
         """Connect to the cluster, and raise if the drill cannot run there."""
+        require_shared([drill], self.allow)
         login = Login.of(self.context, self.kubeconfig)
         cluster = foreign_cluster.attach(login, self.image or HELLO, self.pull_secret)
         # Raise early if the user lacks a permission, or if the cluster would block the drill.
@@ -95,6 +82,7 @@ class Elsewhere:
         if not dry_run.is_on():
             # Save how to reach this cluster, for later commands.
             foreign_cluster.remember(login, cluster.image, cluster.pull_secret)
+        rights.require_probe_secret(login.kubectl, watching.services)
         return replace(cluster, on_nodes=self.allow == rights.BREAK_NODES)
 
 

@@ -7,7 +7,6 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import drill_session
@@ -210,13 +209,11 @@ def test_a_flag_joins_those_of_the_drill_and_is_never_ignored() -> None:
 
 
 def test_pauses_follow_from_the_seed_and_cover_the_slowest_check(tmp_path: Path) -> None:
-    endpoint = SimpleNamespace(
-        swapped=layout.arrange(directory.read(variant("slow-checks", tmp_path)))
-    )
+    balancer = layout.arrange(directory.read(variant("slow-checks", tmp_path)))
 
     def list_pauses(seed: int | None) -> list[float]:
         pauses: list[float] = []
-        moments = Moments(pauses.append, endpoint)
+        moments = Moments(pauses.append, lambda: balancer)
         if seed is not None:
             moments.seed(seed)
         for _ in range(200):

@@ -20,6 +20,7 @@ from source_cluster import SourceCluster
 from kubedrill.cli.commands import host, matrix
 from kubedrill.cli.commands import scenario as scenario_command
 from kubedrill.cli.declaration import CLUSTER_SECTION, OTHER_CLUSTER_SECTION
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cli.own_night import flags, jobs
 from kubedrill.cli.task import CommandTask
 from kubedrill.cli.tasks.drills import scenario
@@ -29,7 +30,6 @@ from kubedrill.drill.nightly import drill_file
 from kubedrill.drill.nightly.plan import MatrixPlan
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.run.output import repeat_command
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.production.runbook import loading
 from kubedrill.production.runbook.runbook import Runbook
 from kubedrill.system import paths

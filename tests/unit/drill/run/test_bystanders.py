@@ -10,10 +10,10 @@ from stored_data import Item, in_empty_dir, pod
 from surveyed import WORKER
 from surveyed import cluster as cluster
 
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.faults import user_data
 from kubedrill.drill.faults.errors import FaultRefused
 from kubedrill.drill.judge.verdict import Inconclusive
-from kubedrill.drill.run.request import DrillRequest
 from kubedrill.drill.run.safeguards import bystanders
 from kubedrill.drill.run.user_services.watching import Watching
 

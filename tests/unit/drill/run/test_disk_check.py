@@ -13,7 +13,7 @@ from kubedrill.api import DiskCheck
 from kubedrill.cluster.kube.components.etcd_metrics import EtcdMetrics
 from kubedrill.drill.results.run import Sample
 from kubedrill.drill.run.checks import disk_check, disk_steps
-from kubedrill.production.endpoint import directory, layout
+from kubedrill.production.endpoint import directory, layout, running
 from kubedrill.system.errors import TimedOut
 
 make = lab_world.make  # a fixture
@@ -59,7 +59,7 @@ def begin(lab: DiskLab) -> DiskCheck:
 
 @pytest.mark.parametrize(("state", "causes"), [("not met", 1), ("undecided", 0), ("met", 0)])
 def test_only_a_dead_endpoint_gets_a_cause(lab: DiskLab, state: str, causes: int) -> None:
-    lab.endpoint.layout = layout.arrange(directory.read("kubeadm"))
+    running.attach(lab).swapped = layout.arrange(directory.read("kubeadm"))
     lab.requirements = [SimpleNamespace(state=state)]
     check = DiskCheck(lab)
     check.watch_endpoint()

@@ -6,7 +6,7 @@ import inspect
 
 import pytest
 
-from kubedrill.cli.tasks import drills
+from kubedrill.cli.tasks import drills, rehearsals
 from kubedrill.drill.run.output import repeat_command
 from kubedrill.system.terminal.command_line import CommandLine
 
@@ -65,7 +65,7 @@ def test_what_may_be_a_secret_is_masked(flag: str, value: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "task", [drills.scenario, drills.measure, drills.rehearse], ids=lambda task: task.name
+    "task", [drills.scenario, drills.measure, rehearsals.rehearse], ids=lambda task: task.name
 )
 def test_each_flag_with_a_value_is_public_masked_or_left_out(task: object) -> None:
     parameters = list(inspect.signature(task.body).parameters.values())[1:]

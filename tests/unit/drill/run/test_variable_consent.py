@@ -13,7 +13,7 @@ from drill_session import Fakes, drills, write
 
 from kubedrill.cli import main
 from kubedrill.cli.drill_runs import pytest_plugin
-from kubedrill.drill.run.request import DrillRequest
+from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.run.safeguards import consent
 from kubedrill.system.terminal import command_line
 from kubedrill.system.terminal.command_line import CommandLine

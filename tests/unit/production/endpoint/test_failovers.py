@@ -34,14 +34,14 @@ from kubedrill.drill.results.run import (
 from kubedrill.production.endpoint import directory, layout, node_files
 from kubedrill.production.endpoint.faults import CutLinks
 from kubedrill.production.endpoint.install import SwapEndpoint
-from kubedrill.production.endpoint.running import ApiEndpoint, parse_holding_periods
+from kubedrill.production.endpoint.running import SetUpEndpoint, parse_holding_periods
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))
 FIRST, SECOND = "lab-control-plane-1", "lab-control-plane-2"
 
 
-class FakeEndpoint(ApiEndpoint):
+class FakeEndpoint(SetUpEndpoint):
     def list_active(self) -> list[str]:
         return [FIRST]
 

@@ -223,7 +223,7 @@ def test_a_drill_with_one_fault_is_still_ours_and_plays_only_that(
     monkeypatch.setitem(whole.body.__globals__, "FailoverCheck", lambda *_, **__: check)
     monkeypatch.setitem(whole.body.__globals__, "workload", MagicMock())
     (drill,) = discovery.without_replaced(
-        [endpoint_swap.with_fault(whole, "api-hang")], lambda drill: drill
+        [endpoint_swap.SingleFault("api-hang").adapt_drill(whole)], lambda drill: drill
     )
     drill.body(MagicMock())
     assert [call.args[0] for call in check.play.call_args_list] == ["an API server hangs"]

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from kubedrill.drill.run import discovery
+from kubedrill.cli.drill_runs.request import DrillRequest
+from kubedrill.drill.run import discovery, extension
 from kubedrill.production.runbook import runbook_drills
 from kubedrill.production.runbook.runbook import EXAMPLE
 
@@ -24,21 +25,18 @@ def test_a_drill_has_no_undo_only_once_it_has_a_runbook() -> None:
 @pytest.mark.parametrize(
     ("settings", "flags", "needs"),
     [
-        ({}, {}, {"controlPlanes": 3, "kubernetes": "1.33"}),
-        ({"controlPlanes": 1, "kubernetes": "~1.34.1"}, {}, {"controlPlanes": 1}),
-        ({"controlPlanes": 1}, {"has_endpoint": True, "is_new": False}, {"controlPlanes": 3}),
+        ([], {}, {"controlPlanes": 3, "kubernetes": "1.33"}),
+        (["controlPlanes=1", "kubernetes=1.34"], {}, {"controlPlanes": 1}),
+        (["controlPlanes=1"], {"endpoint": "kubeadm", "cluster": "lab"}, {"controlPlanes": 3}),
     ],
 )
 def test_the_cluster_of_an_upgrade(
-    settings: dict[str, object], flags: dict[str, bool], needs: dict[str, object]
+    settings: list[str], flags: dict[str, str], needs: dict[str, object]
 ) -> None:
-    flags = {"is_new": True, "has_endpoint": False} | flags
-    assert runbook_drills.choose_cluster(
-        DRILLS["maintenance"], UPGRADE, settings, **flags
-    ).needs == {
-        "workers": 2,
-        **needs,
-    }
+    extensions = DrillRequest(runbook=UPGRADE, **flags).extensions
+    drill = extension.adapt_drill(DRILLS["maintenance"], extensions)
+    drill, _ = extension.combine_settings(drill, extensions, None, settings)
+    assert drill.needs == {"workers": 2, **needs}
 
 
 def test_the_title_names_no_fault_that_a_runbook_replaces() -> None:

@@ -10,8 +10,11 @@ from drill_child import FakeChild, run_drills
 from remote_world import KUBECONFIG, FakeLogin, foreign
 
 from kubedrill.cli.commands import heal as heal_command
-from kubedrill.drill.run import discovery, request
+from kubedrill.cli.drill_runs import request
+from kubedrill.drill.run import discovery
+from kubedrill.drill.run.extension import RunOptions
 from kubedrill.drill.run.safeguards.stop_when import Limit
+from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.production.shared import rights
 from kubedrill.production.shared.drills import elsewhere
 from kubedrill.production.shared.drills.elsewhere import Elsewhere, require_shared
@@ -45,13 +48,11 @@ def test_a_drill_runs_with_the_users_image_and_limit(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(elsewhere.foreign_cluster, "remember", lambda *_: None)
     monkeypatch.setattr(elsewhere.rights, "require", lambda _, name: ran.append(name))
     monkeypatch.setattr(elsewhere.obstacles, "require_none", lambda _, name: ran.append(name))
-    monkeypatch.setattr(
-        elsewhere.runner, "run", lambda drill, there, *_, **told: ran.append((there.image, told))
-    )
-    Elsewhere("shop", image="r/x", stop_when="service 10s").run(DRILLS["drain"], Console())
-    *names, (image, told) = ran
-    assert (names, image) == (["drain", "drain"], "r/x")
-    assert told["parts"].lab.keywords == {"limit": Limit("pod-service", 10)}
+    shop = Elsewhere("shop", image="r/x", stop_when="service 10s")
+    assert shop.attach(DRILLS["drain"], Watching()).image == "r/x"
+    assert ran == ["drain", "drain"]
+    options = shop.adapt_run(RunOptions(Watching()))
+    assert options.parts.lab.keywords == {"limit": Limit("pod-service", 10)}
 
 
 @pytest.fixture

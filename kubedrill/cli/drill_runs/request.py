@@ -9,8 +9,11 @@ from typing import Any
 
 from kubedrill.drill.faults.user_data import DataPolicy
 from kubedrill.drill.probes import own_service
+from kubedrill.drill.run.extension import Extension
 from kubedrill.drill.run.user_services.watching import Watching
+from kubedrill.production.endpoint.endpoint_swap import EndpointExtension, SingleFault
 from kubedrill.production.runbook.runbook import Runbook
+from kubedrill.production.runbook.runbook_drills import RunbookExtension
 from kubedrill.production.shared.drills.elsewhere import Elsewhere
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.masking.masks import RegisteredValues
@@ -66,6 +69,18 @@ class DrillRequest:
     working_directory: Path | None = None
     entry: str = ""
     registered: RegisteredValues = field(default_factory=RegisteredValues, compare=False)
+
+    @property
+    def extensions(self) -> list[Extension]:
+        """The extensions that the flags ask for. Those that pass arguments come first."""
+        extensions: list[Extension] = [RunbookExtension(self.runbook, not self.cluster)]
+        if self.fault:
+            extensions.append(SingleFault(self.fault))
+        if self.endpoint:
+            extensions.append(EndpointExtension(self.endpoint))
+        if self.elsewhere:
+            extensions.append(self.elsewhere)
+        return extensions
 
     @property
     def names_existing_cluster(self) -> bool:

@@ -1,0 +1,89 @@
+"""Declare the commands for what drills have left: their reports, and their faults."""
+
+from __future__ import annotations
+
+from invoke.context import Context
+
+from kubedrill.cli.declaration import (
+    ByFlag,
+    DefaultCluster,
+    HelpGroup,
+)
+from kubedrill.cli.task import (
+    console,
+    task,
+)
+
+
+@task(
+    group=HelpGroup.DAILY,
+    rank=6,
+    cluster=DefaultCluster.NONE,
+    effect="write or open the pages of earlier runs",
+    help={
+        "drill": "newest report of this drill (default: of all drills)",
+        "list": "open the index of all runs instead",
+        "again": "judge the run again from its saved samples, and update its report",
+        "trends": "open the page of all figures over time, and print changes beyond the noise",
+        "publish": "prepare all pages for a web server: move their shared part to one file, "
+        "and add a page of when each combination of the matrix last ran",
+    },
+    values={"drill": "NAME"},
+)
+def report(
+    _: Context,
+    drill: str = "",
+    list: bool = False,
+    again: bool = False,
+    trends: bool = False,
+    publish: bool = False,
+) -> None:
+    """Open the report of the newest drill.
+
+    It prints the path, and opens a browser if there is one.
+
+    Examples:
+        kubedrill report
+        kubedrill report --drill ha-failover
+    """
+    from kubedrill.cli.commands import drills
+
+    if trends:
+        drills.show_trends(console())
+    elif publish:
+        drills.publish(console())
+    else:
+        drills.report(console(), drill, index=list, again=again)
+
+
+@task(
+    group=HelpGroup.DRILLS,
+    rank=3,
+    cluster=DefaultCluster.OWN_CHOICE,
+    effect=ByFlag(
+        "undo the faults that are left in any cluster",
+        drop="remove an entry from a journal of faults, without undoing its fault",
+        name="undo the faults that are left in {cluster}",
+    ),
+    word="name",
+    command_may_follow=True,
+    help={
+        "name": "which cluster (default: all)",
+        "drop": "give up an undo that cannot succeed; a failed heal names the entry",
+    },
+    values={"drop": "ENTRY"},
+)
+def heal(_: Context, name: str = "", drop: str | None = None) -> None:
+    """Undo the faults that interrupted drills left.
+
+    Examples:
+        kubedrill heal
+    """
+    if drop is not None:
+        from kubedrill.cli.commands import dropping
+
+        dropping.drop(console(), name, drop)
+        return
+    from kubedrill.cli.commands import heal as command
+
+    command.heal(console(), name)
