@@ -57,7 +57,7 @@ class Pool:
         self.console.line("clusters are taken down")
 
 
-def run(drill, cluster, console, *, parts, watching, summary, is_cluster_temporary, entry):
+def run(drill, cluster, console, **_):
     if drill.title == "ctrl-c":
         raise KeyboardInterrupt
     if drill.title == "bug":
