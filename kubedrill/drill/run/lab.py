@@ -39,6 +39,7 @@ from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.results.run import Expectation, ProbeFigures, Requirement, Restored
 from kubedrill.drill.run import timeouts, workload
+from kubedrill.drill.run.api_endpoint import ApiEndpoint
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.checks import dns as dns_check
 from kubedrill.drill.run.lab_parts import fault_block, returning
@@ -52,7 +53,6 @@ from kubedrill.drill.run.safeguards.rollbacks import Rollbacks
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.drill.run.user_services.lab_services import Services
-from kubedrill.production.endpoint.running import ApiEndpoint
 from kubedrill.system import check_results, live_line
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.system.shell import Result
@@ -100,8 +100,8 @@ class Lab:
             self, self._waiter, narrator, services, Rollbacks(self)
         )
         self.probe_limits = ProbeLimits(self, self._list_periods, services.never_had_pod)
-        self.endpoint = ApiEndpoint(cluster, now)
-        self.moments = Moments(self.hold, self.endpoint)
+        self.endpoint = ApiEndpoint(cluster)
+        self.moments = Moments(self.hold, lambda: self.endpoint.swapped)
         self.summary = ""
         self._probes_meant_down: Sequence[str] = ()
         self.requirements: list[Requirement] = []
