@@ -28,7 +28,6 @@ from kubedrill.cluster.kube import client
 from kubedrill.cluster.kube.components.static_manifest import FRESH, SettingsClash
 from kubedrill.cluster.nodes.base import ClusterNodes
 from kubedrill.drill.faults import needs
-from kubedrill.drill.faults.entering import must_be_entered
 from kubedrill.drill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
 from kubedrill.drill.faults.model import (
     ANY_CONTROL_PLANE,
@@ -51,7 +50,7 @@ Tell = Callable[[str], None]
 _Step = TypeVar("_Step")
 
 
-@must_be_entered
+@contextlib.contextmanager
 def inject(
     fault: Fault,
     cluster: ClusterNodes,

@@ -25,7 +25,6 @@ from kubedrill.cluster.nodes.base import names as names
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.container_images import load
-from kubedrill.drill.faults.entering import must_be_entered
 from kubedrill.drill.faults.injection import going_back
 from kubedrill.drill.faults.model import ClusterUndo, Fault, Target
 from kubedrill.drill.faults.undo.journal import Journal
@@ -48,6 +47,7 @@ from kubedrill.drill.run import timeouts, workload
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.checks import dns as dns_check
 from kubedrill.drill.run.lab_parts import fault_block, returning
+from kubedrill.drill.run.lab_parts.entering import must_be_entered
 from kubedrill.drill.run.lab_parts.internals import LabInternals
 from kubedrill.drill.run.lab_parts.waiter import Waiter
 from kubedrill.drill.run.moments import HEARTBEAT_SECONDS, Moments

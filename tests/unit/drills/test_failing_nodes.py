@@ -12,7 +12,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.api import FreezeProcess
 from kubedrill.drill.results.run import Sample
-from kubedrill.drill.run.sampling import fault_effects
+from kubedrill.drill.run.lab_parts import fault_effects
 
 
 def lab_with(outcomes: str = "", outages: tuple[tuple[float, float], ...] = ()) -> SimpleNamespace:

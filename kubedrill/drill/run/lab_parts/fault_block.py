@@ -15,10 +15,10 @@ from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.results.run import (
     FaultSpan,
 )
+from kubedrill.drill.run.lab_parts import fault_effects
 from kubedrill.drill.run.lab_parts.internals import LabInternals
 from kubedrill.drill.run.output.narrator import Narrator
 from kubedrill.drill.run.recording.periods import CrashPeriod, FaultPeriod
-from kubedrill.drill.run.sampling import fault_effects
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.system import live_line
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, TypeVar
 
 from kubedrill.cluster.nodes.base import ClusterNodes
 from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.judge import failures, outages
 from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.findings.flaws import FLAWS_KIND
@@ -23,7 +24,6 @@ from kubedrill.drill.results.run import (
     RunOmission,
 )
 from kubedrill.drill.run.controllers.demands import ControllerDemands
-from kubedrill.drill.run.lab_parts import excusing
 from kubedrill.drill.run.lab_parts.waiter import Waiter
 from kubedrill.drill.run.output.narrator import Narrator
 from kubedrill.drill.run.safeguards.rollbacks import Rollbacks
@@ -32,6 +32,8 @@ from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.user_services.lab_services import Services
 
 T = TypeVar("T")
+# For so long the API must have refused writes.
+_REFUSAL_SECONDS = 3
 
 
 class _RecordedLab(Protocol):
@@ -155,10 +157,8 @@ class LabInternals:
             at_most: the seconds that each delay was allowed to take.
         """
         delays = moments or [(0.0, self._lab.now())]
-        excuse = excusing.for_delays(self.host_load(), delays, at_most)
-        is_refused = bool(excuse and moments) and excusing.end_in_refusals(
-            delays, self._lab.monitor
-        )
+        excuse = _excuse_delays(self.host_load(), delays, at_most)
+        is_refused = bool(excuse and moments) and _end_in_refusals(delays, self._lab.monitor)
         return None if is_refused else excuse
 
     def add_requirement(
@@ -175,7 +175,7 @@ class LabInternals:
             at_most: the seconds that each delay was allowed to take.
         """
         requirement = omissions.accept(requirement, self.accepted_omissions)
-        requirement = excusing.mark_if_untested(
+        requirement = _mark_if_untested(
             requirement, self.services.untested_reasons, self._lab.monitor
         )
         excuse = None
@@ -190,3 +190,39 @@ class LabInternals:
             )
         self._lab.requirements.append(requirement)
         self._narrator.requirement(requirement)
+
+
+def _excuse_delays(
+    load: HostLoad, delays: Sequence[tuple[float, float]], at_most: float
+) -> Excuse | None:
+    """Return the host's excuse for the first delay, if it has one for each of them."""
+    excuses = []
+    for start, end in delays:
+        excess = end - start - at_most if at_most else None
+        excuses.append(load.excuse((start, end), excess))
+    return excuses[0] if all(excuses) else None
+
+
+def _end_in_refusals(delays: Sequence[tuple[float, float]], monitor: Monitor) -> bool:
+    """Return whether the API was refusing all writes when one of these delays ended."""
+    writes = monitor.samples_so_far("api-write") if "api-write" in monitor.names() else ()
+    for _, end in delays:
+        last_writes = outages.select(writes, (end - _REFUSAL_SECONDS, end))
+        if last_writes and all(failures.is_refusal(write.detail) for write in last_writes):
+            return True
+    return False
+
+
+def _mark_if_untested(
+    requirement: Requirement, untested_reasons: Mapping[str, str], monitor: Monitor
+) -> Requirement:
+    """Add an excuse to a requirement if its probe could not test it, or sent no requests."""
+    probe = requirement.rule.get("lane", "")
+    untested_reason = untested_reasons.get(probe)
+    if untested_reason:
+        requirement = rules.mark_undecided(requirement, untested_reason)
+    if requirement.state == "undecided":
+        pause_reason = monitor.explain_missing_requests(probe)
+        if pause_reason:
+            requirement = rules.mark_undecided(requirement, pause_reason)
+    return requirement

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from kubedrill.cluster.kube.components.static_manifest import SettingsClash
 from kubedrill.cluster.operate.membership.drain import DrainFailed
-from kubedrill.drill.faults import entering
 from kubedrill.drill.faults.errors import FaultRefused, HealFailed
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME
@@ -20,6 +19,7 @@ from kubedrill.drill.judge.verdict import (
 )
 from kubedrill.drill.run import Scenario, discovery, timeouts
 from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.lab_parts import entering
 from kubedrill.drill.run.output import mistakes
 from kubedrill.drill.run.probe_limits import UserLimit
 from kubedrill.drill.run.user_services import production_timers

@@ -15,13 +15,13 @@ from kubedrill.cluster.kube.namespace_removal import NamespaceStuck
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.cluster.manifests import secret_objects
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.drill.faults.entering import must_be_entered
 from kubedrill.drill.faults.errors import FaultRefused
 from kubedrill.drill.faults.model import Fault, OnNode
 from kubedrill.drill.probes.manifest import NAMESPACE
 from kubedrill.drill.results.run import Run
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.lab_parts.entering import must_be_entered
 from kubedrill.drill.run.recording.periods import FaultPeriod
 from kubedrill.drill.run.runner import Parts
 from kubedrill.drill.run.safeguards.stop_when import Limit

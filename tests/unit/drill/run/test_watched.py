@@ -18,7 +18,7 @@ from kubedrill.drill.faults.node.scheduling import Drain
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes.in_pod import PodSamples
 from kubedrill.drill.results.run import Sample
-from kubedrill.drill.run.sampling import fault_effects
+from kubedrill.drill.run.lab_parts import fault_effects
 from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures

@@ -13,10 +13,10 @@ from kubedrill.cluster.kube import checks, plugins
 from kubedrill.cluster.kube.diagnosis.failing_plugin import FailingPlugin
 from kubedrill.cluster.kube.snapshots import ClusterSnapshot, NodeSnapshot
 from kubedrill.cluster.operate.health import host_sysctls
-from kubedrill.drill.faults import bypass
 from kubedrill.drill.faults.delay import SlowService
 from kubedrill.drill.faults.network import DropForward, Partition
 from kubedrill.drill.faults.node.nodes import KillNode
+from kubedrill.drill.run.lab_parts import fault_effects
 from kubedrill.system.errors import Hopeless
 
 
@@ -108,7 +108,7 @@ def test_a_crashing_pod_is_quoted(restarts: int, is_hopeless: bool) -> None:
 def test_a_fault_that_the_plugin_bypasses_has_a_reason(
     fault: Any, devices: list[str], is_bypassed: bool
 ) -> None:
-    assert bool(bypass.explain_bypass(fault, devices)) == is_bypassed
+    assert bool(fault_effects.explain_bypass(fault, devices)) == is_bypassed
 
 
 @pytest.mark.parametrize(("file_system", "is_protected"), [("rw", False), ("ro", True)])

@@ -6,12 +6,13 @@ down.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from types import UnionType
 
+from kubedrill.cluster.kube import ebpf
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.faults import bypass
 from kubedrill.drill.faults.delay import SlowNetwork, SlowService
+from kubedrill.drill.faults.errors import FaultRefused
 from kubedrill.drill.faults.model import Fault, NotUndone, OnNode, OnNodes
 from kubedrill.drill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.drill.faults.node.nodes import (
@@ -36,6 +37,12 @@ _STOPS_NODE = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPani
 _PLANNED = Drain | Cordon | Taint
 # Faults that let the pods run, but drop or delay their packets.
 _CUTS_NETWORK = Partition | PacketLoss | DropForward | SlowNetwork
+_TUNNEL_DEVICES = {"cilium_vxlan", "cilium_geneve"}
+# The rules that delay a headless Service recognize pod traffic by this bridge.
+_BRIDGE = "cni0"
+# Faults that match packets by node address, and faults that match the pods' own packets.
+_NODE_TRAFFIC_FAULTS = (Partition, PacketLoss, SlowNetwork)
+_POD_TRAFFIC_FAULTS = (DropForward, SlowService)
 
 
 def list_stopped_nodes(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
@@ -77,13 +84,6 @@ def list_claims(faults: Sequence[Fault], cluster: Cluster) -> set[DrillClaim]:
     return claims
 
 
-def require_effect(fault: Fault, cluster: Cluster) -> None:
-    """Raise FaultRefused if the user's network plugin would bypass a fault."""
-    # kubedrill's own flannel bypasses no fault, but an eBPF plugin may.
-    if not cluster.spec.has_flannel:
-        bypass.require_effect(_unwrap(fault), cluster)
-
-
 def record_hits(fault: Fault, cluster: Cluster, watched: WatchedServices) -> None:
     """Mark the user's Services that a fault has affected."""
     fault = _unwrap(fault)
@@ -117,3 +117,41 @@ def _list_nodes(faults: Iterable[Fault], kinds: UnionType | type, cluster: Clust
 def _unwrap(fault: Fault) -> Fault:
     """Return the fault inside a `NotUndone`, or else the fault itself."""
     return fault.fault if isinstance(fault, NotUndone) else fault
+
+
+def explain_bypass(fault: Fault, devices: Collection[str]) -> str:
+    """Return why a fault would not affect pod traffic, or '' if it would.
+
+    Args:
+        devices: the names of the nodes' network devices.
+    """
+    plugin = ebpf.detect_plugin(devices)
+    if plugin and isinstance(fault, _POD_TRAFFIC_FAULTS):
+        return f"{plugin} forwards the packets of pods with eBPF, past the rules of this fault"
+    if plugin and isinstance(fault, _NODE_TRAFFIC_FAULTS) and _TUNNEL_DEVICES.isdisjoint(devices):
+        return f"{plugin} routes pods with eBPF and without a tunnel, past the rules of this fault"
+    delays_headless_service = isinstance(fault, SlowService) and bool(fault.pods)
+    if delays_headless_service and _BRIDGE not in devices:
+        return (
+            f"the network plugin has no bridge {_BRIDGE}, "
+            "at which this fault delays a headless Service"
+        )
+    return ""
+
+
+def require_effect(fault: Fault, cluster: Cluster) -> None:
+    """Raise FaultRefused if the plugin of a cluster would bypass a fault.
+
+    Network faults are netfilter rules. Cilium, and Calico in eBPF mode, forward pod traffic without
+    netfilter, so a drill would pass although nothing was broken. With these plugins, pod traffic
+    passes netfilter only inside a tunnel between nodes.
+    """
+    fault = _unwrap(fault)
+    is_network_fault = isinstance(fault, (*_NODE_TRAFFIC_FAULTS, *_POD_TRAFFIC_FAULTS))
+    # kubedrill's own flannel bypasses no fault, but an eBPF plugin may.
+    if cluster.spec.has_flannel or not is_network_fault:
+        return
+    reason = explain_bypass(fault, ebpf.list_devices(cluster.nodes))
+    if reason:
+        todo = ["choose a drill that kills, freezes or drains nodes"]
+        raise FaultRefused(f"{reason} ({fault.name})", todo=todo)
