@@ -20,7 +20,7 @@ from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 
 from kubedrill.cluster.operate import cluster
-from kubedrill.drill import report
+from kubedrill.drill.report.page import render
 from kubedrill.drill.report.summary import stored
 from kubedrill.drill.results import run_files
 from kubedrill.learn.dashboard.feed import Feed
@@ -143,7 +143,7 @@ def photograph_report(chrome: Chrome, folder: Path) -> None:
     samples = {lane.name: run_files.read_samples(folder, lane.name) for lane in run.lanes}
     with tempfile.TemporaryDirectory() as scratch:
         page = Path(scratch, "index.html")
-        page.write_text(report.render(run, samples, stored.read(run, folder)))
+        page.write_text(render(run, samples, stored.read(run, folder)))
         resize(chrome, 800)
         chrome.get(page.as_uri())
         until(

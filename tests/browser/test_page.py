@@ -16,8 +16,8 @@ from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.support.wait import WebDriverWait
 
-from kubedrill.drill import report
 from kubedrill.drill.judge.words.requirement_sentences import name_target
+from kubedrill.drill.report import writer
 from kubedrill.drill.results import run as history
 from kubedrill.drill.results.run import Run
 
@@ -79,7 +79,7 @@ def show(browser: Chrome, tmp_path: Path) -> Iterator[Show]:
         run: Run, samples: report_demo.Samples, *, width: int = 1280, scheme: str = "light"
     ) -> None:
         set_screen(browser, width, scheme)
-        browser.get(report.write(run, samples, tmp_path).absolute().as_uri())
+        browser.get(writer.write(run, samples, tmp_path).absolute().as_uri())
         WebDriverWait(browser, 20).until(
             lambda _: script(browser, "return timeline.dataset.drawn") == "yes"
         )

@@ -12,7 +12,7 @@ import report_demo
 from kubedrill.cli.commands import matrix_night
 from kubedrill.cli.commands.matrix_night import PartRequest
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.drill import report
+from kubedrill.drill.report import writer
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.nights import NightCell, NightPlan
 from kubedrill.drill.results.outcomes import DrillOutcome
@@ -50,7 +50,7 @@ def with_report(remark: str = "") -> DrillOutcome:
         run_files.write_samples(samples[probe], directory, probe)
     for name in ("log.txt", "commands.txt", "logs/worker-1/journal.txt"):
         paths.write_atomically(directory / name, remark)
-    return DrillOutcome(run.drill, run.verdict, report=report.write(run, samples, directory))
+    return DrillOutcome(run.drill, run.verdict, report=writer.write(run, samples, directory))
 
 
 def run_part(

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import tarfile
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO
 
-from kubedrill.bench.kind import storage
 from kubedrill.cluster.config import versions
 from kubedrill.cluster.host import cache, processor
 from kubedrill.cluster.host.go import go_toolchain
@@ -46,6 +47,16 @@ _NODE_FILES = (
 )
 # Directories whose files kind's Dockerfile makes executable (COPY --chmod=0755).
 _EXECUTABLE_DIRECTORIES = ("usr/local/bin/", "kind/bin/")
+# The file of kind's Go module that has the manifest.
+STORAGE_SOURCE = "pkg/build/nodeimage/const_storage.go"
+# The path of the manifest in kind's node image.
+STORAGE_MANIFEST = "kind/manifests/default-storage.yaml"
+# The binaries that the scripts in the manifest call, and that the helper image must contain.
+HELPER_BINARIES = ("sh", "mkdir", "rm")
+# Matches a string constant in Go, and captures its name and its value.
+_GO_CONSTANT = re.compile(r'^const (\w+) = "(.+)"$', flags=re.MULTILINE)
+# Matches a constant that the Go code inserts into a raw string: ` + storageHelperImage + `
+_INSERTED_CONSTANT = re.compile(r"` \+ (\w+) \+ `")
 
 
 def read_kind_version() -> str:
@@ -67,7 +78,7 @@ def compute_node_image_name(volume: str, suite: rootfs.Suite, compiler: str) -> 
         plugins_key,
         rootfs.key(suite),
         read_kind_version(),
-        json.dumps([_APPLICATIONS, _EXECUTABLE_DIRECTORIES, storage.HELPER_BINARIES]),
+        json.dumps([_APPLICATIONS, _EXECUTABLE_DIRECTORIES, HELPER_BINARIES]),
         *texts,
     )
     return f"kubedrill/kind-node:{tag}"
@@ -97,17 +108,17 @@ def ensure(
     runtime = [components.build(part, compiler, say) for part in node_image.RUNTIME]
     plugins = components.build(node_image.CNI, compiler, say)
     base_image = node_image.ensure_rootfs(docker, suite, say)
-    storage_driver = storage.read((_ensure_module() / storage.SOURCE).read_text())
+    storage_driver = read_storage_driver((_ensure_module() / STORAGE_SOURCE).read_text())
     provisioner = components.build(essentials.VOLUMES, compiler, say)
     images = [image for image in bundle.images.values() if belongs_in_node_image(image.name)]
     # The storage driver's helper image needs a few binaries, taken from the base image.
-    script_binaries = store.collect(docker, base_image, storage.HELPER_BINARIES)
-    images += storage.describe_images(storage_driver, provisioner, script_binaries)
+    script_binaries = store.collect(docker, base_image, HELPER_BINARIES)
+    images += describe_storage_images(storage_driver, provisioner, script_binaries)
     with cache.locked_temporary_directory(paths.cache()) as directory:
         context = directory / "context.tar"
         with tarfile.open(context, "w") as tar:
             _add_node_files(tar, runtime, plugins, bundle.programs, planned.kubernetes)
-            _add_text(tar, f"own/{storage.MANIFEST}", storage_driver.manifest)
+            _add_text(tar, f"own/{STORAGE_MANIFEST}", storage_driver.manifest)
             _add_images(tar, images, planned.sandbox_image, directory)
         with context.open("rb") as opened:
             docker.build_image(opened, tag, {"ROOTFS": base_image})
@@ -260,3 +271,58 @@ def _add_data(
     entry.size = size
     entry.mode = permissions
     tar.addfile(entry, data)
+
+
+@dataclass(frozen=True)
+class StorageDriver:
+    """kind's storage driver.
+
+    Args:
+        provisioner: the name of the image that provisions volumes for PersistentVolumeClaims.
+        helper: the name of the image whose pods create and remove directories on nodes.
+    """
+
+    manifest: str
+    provisioner: str
+    helper: str
+
+
+def read_storage_driver(source: str) -> StorageDriver:
+    """Extract the storage driver from the Go code of the file SOURCE.
+
+    The driver's manifest is a constant in kind's Go code. Its two images are assembled from local
+    binaries, so that nothing is pulled.
+
+    Raises:
+        BuildFailed: this version of kind defines its driver in another way.
+    """
+    constants = dict(_GO_CONSTANT.findall(source))
+    _, _, text = source.partition("const defaultStorageManifest = `")
+    try:
+        spliced_text = _INSERTED_CONSTANT.sub(lambda match: constants[match[1]], text)
+        manifest, _, _ = spliced_text.partition("`")  # a backtick ends Go's raw string
+        driver = StorageDriver(
+            manifest, constants["storageProvisionerImage"], constants["storageHelperImage"]
+        )
+    except KeyError as error:
+        raise BuildFailed(f"kind's {STORAGE_SOURCE} does not define {error}") from error
+    if driver.provisioner not in manifest:
+        raise BuildFailed(f"kind's {STORAGE_SOURCE} has no manifest of its storage driver")
+    return driver
+
+
+def describe_storage_images(
+    driver: StorageDriver, volumes: Path, scripted: bytes
+) -> list[oci.Image]:
+    """Return the driver's images, with kubedrill's build of the same provisioner.
+
+    Args:
+        volumes: the directory with the binaries of local-path-provisioner.
+        scripted: a tar with the binaries that HELPER_BINARIES lists.
+    """
+    binary = essentials.VOLUMES  # "local-path-provisioner"
+    # The arguments of an image are its name, its files, its entry point, and a tar of more files.
+    return [
+        oci.Image(driver.provisioner, {f"/usr/local/bin/{binary}": volumes / binary}, [binary]),
+        oci.Image(driver.helper, {}, ["sh"], scripted),
+    ]

@@ -11,9 +11,10 @@ from pathlib import Path
 
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.host.cpu import DISTURBED_SHARE
-from kubedrill.drill import report as reports
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import changes, formatting, trends
+from kubedrill.drill.report.index import write_index
+from kubedrill.drill.report.publish import share
 from kubedrill.drill.results import history, run_directories
 from kubedrill.drill.results.run import Run
 from kubedrill.system import dry_run, live_line, paths
@@ -44,7 +45,7 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
         console.line(f"{new_run.drill} of {new_run.started}: {change}: {reason}")
     if index:
         dry_run.stop_before_change("write the index of all runs")
-        _open_page(console, reports.index(runs))
+        _open_page(console, write_index(runs))
     else:
         dry_run.stop_before_change(f"open the report in {directory}")
         _open_page(console, directory / "index.html")
@@ -115,14 +116,14 @@ def publish(console: Console) -> None:
     runs = paths.state() / "runs"
     dry_run.stop_before_change(f"rewrite the pages in {runs} for a web server")
     runs.mkdir(parents=True, exist_ok=True)
-    page_count = reports.share(runs)
+    page_count = share(runs)
     console.say(f"{page_count} pages now share one copy of the timeline's code")
     combinations_page = matrix.write_combinations(runs)
     console.say(f"when each combination last ran: {combinations_page}")
     if (runs / nights.PARTS).is_dir():  # a night was joined here, and its page stays the first
         matrix_night.join(console, runs)
     else:
-        reports.index(runs)
+        write_index(runs)
 
 
 def show_trends(console: Console) -> None:

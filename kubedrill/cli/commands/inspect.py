@@ -9,8 +9,8 @@ from kubedrill.cluster.config import spec
 from kubedrill.cluster.config.parts import fingerprint
 from kubedrill.cluster.operate import cluster, lifecycle
 from kubedrill.cluster.operate.health import outage
-from kubedrill.learn import dashboard as board
 from kubedrill.learn import inspect
+from kubedrill.learn.dashboard import server
 from kubedrill.system import live_line
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.terminal.console import Console, raw
@@ -26,7 +26,7 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
     platform = cluster.local_platform(console)
     platform.provider.check()
     with live_line.suspended():
-        board.show(platform.provider, name, int(port), console.line, browser=browser)
+        server.show(platform.provider, name, int(port), console.line, browser=browser)
 
 
 def components(
@@ -84,13 +84,13 @@ def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
 def addons(console: Console, name: str, *, remove: bool) -> None:
     """Put the add-ons of a cluster under an add-on manager, or remove the manager."""
     from kubedrill.cli.commands.operations import lock_cluster, require_healed
-    from kubedrill.learn.addons import foreign, manager
+    from kubedrill.learn.addons import manager
 
     with lock_cluster(console, name) as (_, named_cluster):
         lifecycle.require_running(named_cluster)
         outage.require_api(named_cluster)
         require_healed(name)
-        foreign.require_no_other_metrics_server(named_cluster, removing=remove)
+        manager.require_no_other_metrics_server(named_cluster, removing=remove)
         if remove:
             manager.remove(named_cluster, console.say)
         else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 
-from kubedrill.drill import report
+from kubedrill.drill.report.index import write_index
 from kubedrill.drill.results import nights, run_directories
 from kubedrill.system import paths
 from kubedrill.system.errors import InvalidSpec
@@ -38,7 +38,7 @@ def prune(console: Console, days: str, *, dry: bool) -> None:
         # If a night was joined here, the page is its summary, and no index.
         has_index = (runs / "index.html").exists() and not (runs / nights.PARTS).is_dir()
         if has_index and not dry:
-            report.index(runs)
+            write_index(runs)
     mebibytes = math.ceil(sum(sizes.values()) / 2**20)
     outcome = "would be free again" if dry else "are free again"
     console.line(f"{several(len(sizes), 'run')} in {runs}: {mebibytes} MiB {outcome}")

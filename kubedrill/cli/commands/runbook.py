@@ -17,12 +17,12 @@ from kubedrill.production.runbook import (
     loading,
     placeholders,
     preparation,
+    prepare_file,
     runbook_drills,
     work,
 )
 from kubedrill.production.runbook.ansible_versions import installed
 from kubedrill.production.runbook.inventory import InventoryNode
-from kubedrill.production.runbook.preparing import prepare_file
 from kubedrill.production.runbook.runbook import Runbook
 from kubedrill.production.runbook.upgrades import offer
 from kubedrill.production.runbook.work import Work

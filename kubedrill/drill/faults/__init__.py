@@ -4,6 +4,6 @@ A fault is a frozen dataclass that runs nothing itself. It returns a `Plan`, who
 *actions*, which change something, and *checks*, which only test. A *mark* is the random ID of one
 injection.
 
-Begin with model.py and injection.py. node/nodes.py has the simplest faults, and
-docs/contributing.md explains how to add one.
+Begin with model.py, then injection.py, which writes the undo and has perform.py run the actions.
+node/nodes.py has the simplest faults, and docs/contributing.md explains how to add one.
 """

@@ -28,7 +28,7 @@ class Combination:
     last: Record | None
 
 
-def write(combinations: Sequence[Combination], folder: Path) -> Path:
+def write(combinations: Sequence[Combination], directory: Path) -> Path:
     """Write the page, with a table for each kind of cluster and a column for each version."""
     # By kind of cluster (all axes but the version), then by drill, then by Kubernetes version.
     tables: dict[str, dict[str, dict[str, Combination]]] = {}
@@ -41,7 +41,7 @@ def write(combinations: Sequence[Combination], folder: Path) -> Path:
     versions = [str(combination.cluster["kubernetes"]) for combination in combinations]
     return write_static(
         PAGE,
-        folder / PAGE,
+        directory / PAGE,
         tables=tables,
         versions=list(dict.fromkeys(versions)),
         total=len(combinations),

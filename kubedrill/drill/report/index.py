@@ -47,60 +47,60 @@ class IndexEntry:
     kubernetes: str = ""
 
 
-def index(folder: Path) -> Path:
+def write_index(root: Path) -> Path:
     """Write index.html, a list of all runs below a directory, and return its path.
 
     Raises:
         KubedrillError: the directory belongs to one run, whose page would be overwritten.
     """
-    if (folder / "report.json").exists():
+    if (root / "report.json").exists():
         raise KubedrillError(
-            f"{folder} is the directory of one run; an index would overwrite its page",
+            f"{root} is the directory of one run; an index would overwrite its page",
             todo=["write an index of all runs: kubedrill report --list"],
         )
-    folder.mkdir(parents=True, exist_ok=True)
-    entries = _list_entries(folder)
+    root.mkdir(parents=True, exist_ok=True)
+    entries = _list_entries(root)
     # Sort the newest first, and runs with the same time by directory.
     entries.sort(key=lambda item: item.folder)
     entries.sort(key=lambda item: item.when, reverse=True)
     return write_static(
         "index.html",
-        folder / "index.html",
+        root / "index.html",
         entries=entries,
-        trends=(folder / "trends.html").exists(),
-        combinations=(folder / combinations.PAGE).exists(),
+        trends=(root / "trends.html").exists(),
+        combinations=(root / combinations.PAGE).exists(),
     )
 
 
-def _list_entries(folder: Path) -> list[IndexEntry]:
+def _list_entries(root: Path) -> list[IndexEntry]:
     """Return the entry of each run. Only the reports that the last index did not have are read."""
     adapter = TypeAdapter(dict[str, IndexEntry])
     try:
-        known = adapter.validate_python(formats.read_json(folder / _CACHE_FILE))
+        known = adapter.validate_python(formats.read_json(root / _CACHE_FILE))
     except (OSError, ValueError):
         known = {}
     entries = {}
-    for directory, names in run_directories.walk(folder):
+    for directory, names in run_directories.walk(root):
         if run_files.FILE not in names:
             continue
         file = directory / run_files.FILE
         status = file.lstat()
         # The key has all that an entry depends on, so no entry can be stale.
         facts = (status.st_ino, status.st_ctime_ns, status.st_size, "index.html" in names)
-        key = f"{kubedrill.__version__} {str(directory).removeprefix(str(folder))} {facts}"
-        entries[key] = known.get(key) or entry(file, folder)
+        key = f"{kubedrill.__version__} {str(directory).removeprefix(str(root))} {facts}"
+        entries[key] = known.get(key) or entry(file, root)
     if entries != known:
         content = {key: vars(item) for key, item in entries.items()}
-        paths.write_atomically(folder / _CACHE_FILE, json.dumps(content, default=str))
+        paths.write_atomically(root / _CACHE_FILE, json.dumps(content, default=str))
     return list(entries.values())
 
 
-def entry(file: Path, folder: Path) -> IndexEntry:
+def entry(file: Path, root: Path) -> IndexEntry:
     """Return the entry of a report.json. If the report is broken, the entry names the problem."""
-    run_directory = file.parent.relative_to(folder).as_posix()
+    run_directory = file.parent.relative_to(root).as_posix()
     page = file.parent / "index.html"
     target = page if page.exists() else file
-    link = quote(Path(os.path.relpath(target, folder)).as_posix())
+    link = quote(Path(os.path.relpath(target, root)).as_posix())
     try:
         return _describe_run(run_files.load(file.parent), run_directory, link)
     except (OSError, *formats.DAMAGE) as error:

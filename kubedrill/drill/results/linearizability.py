@@ -180,13 +180,13 @@ def _quote_value(state: str) -> str:
     return f"'{state}'" if state else "nothing"
 
 
-def save(operations: Iterable[Operation], folder: Path) -> None:
+def save(operations: Iterable[Operation], directory: Path) -> None:
     """Write operations to a run's directory, so that the run can be judged again."""
     lines = [json.dumps(asdict(operation)) + "\n" for operation in operations]
-    paths.write_atomically(folder / FILE, "".join(lines))
+    paths.write_atomically(directory / FILE, "".join(lines))
 
 
-def load(folder: Path) -> tuple[Operation, ...]:
+def load(directory: Path) -> tuple[Operation, ...]:
     """Return the operations that `save` wrote, or raise OSError or ValueError."""
-    operations = formats.read_records(folder / FILE, lambda data: Operation(**data), "operation")
+    operations = formats.read_records(directory / FILE, lambda data: Operation(**data), "operation")
     return tuple(operations)

@@ -62,7 +62,7 @@ class DrillProgress(NamedTuple):
 
 @contextlib.contextmanager
 def publish_progress(
-    folder: Path, about: Live, present: Callable[[], DrillProgress]
+    directory: Path, about: Live, present: Callable[[], DrillProgress]
 ) -> Iterator[Callable[[], None]]:
     """Yield a function that writes live.json, and delete the file when the block ends.
 
@@ -71,7 +71,7 @@ def publish_progress(
         present: returns the current values of the other fields. It is called for each write.
     """
     lock = threading.Lock()
-    file = folder / FILE
+    file = directory / FILE
 
     def update_file() -> None:
         # A drill must not fail because this file, which is only for observers, cannot be written.
@@ -94,13 +94,13 @@ def publish_progress(
             file.unlink(missing_ok=True)
 
 
-def read(folder: Path) -> Live | None:
+def read(directory: Path) -> Live | None:
     """Return the running drill of a directory.
 
     None if the drill has ended, or if another version wrote the file.
     """
     try:
-        content = formats.read_json(folder / FILE)
+        content = formats.read_json(directory / FILE)
         return cast("Live", from_json(Live, content))
     except (OSError, *formats.DAMAGE):
         return None

@@ -65,7 +65,7 @@ class NightPlan:
         name: the name of the user's file, without directories; '' for kubedrill's own matrix. A
             night is compared with earlier nights of the same name and project.
         digest: of whatever else all parts must agree on, such as the content of that file.
-        project: from `matrix.project.identify`; '' for kubedrill's own matrix, and in the records
+        project: from `nightly.project.identify`; '' for kubedrill's own matrix, and in the records
             of versions that did not tell projects apart.
     """
 

@@ -123,10 +123,10 @@ _REQUIRED_TYPES: Mapping[str, type | tuple[type, ...]] = {
 }
 
 
-def save(run: Run, folder: Path) -> Path:
+def save(run: Run, directory: Path) -> Path:
     """Write a run to report.json in a directory, and return that file's path."""
-    paths.write_atomically(folder / FILE, render(run))
-    return folder / FILE
+    paths.write_atomically(directory / FILE, render(run))
+    return directory / FILE
 
 
 def render(run: Run) -> str:
@@ -160,24 +160,24 @@ def read_optional(kind: type[_Content], file: Path) -> _Content | None:
         raise ValueError(f"{file} is damaged: {error.errors()[0]['msg']}") from error
 
 
-def load(folder: Path) -> Run:
+def load(directory: Path) -> Run:
     """Return the run whose report.json is in a directory. Any release may have written it.
 
     Raises:
         OSError: the file cannot be read.
         ValueError: the file is no report, or a newer kubedrill wrote it.
     """
-    content = formats.read_json(folder / FILE)
+    content = formats.read_json(directory / FILE)
     try:
         if not isinstance(content, dict):
             raise TypeError("it is no JSON object")
         old_reports.migrate(content)
         if content.pop("schema", None) != SCHEMA:
-            raise ValueError(f"{folder}: {FILE} is not of schema {SCHEMA}")
+            raise ValueError(f"{directory}: {FILE} is not of schema {SCHEMA}")
         _check_types(content)
         return _build_run(content)
     except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
-        raise ValueError(f"{folder}: {FILE} is no report of a run: {error}") from error
+        raise ValueError(f"{directory}: {FILE} is no report of a run: {error}") from error
 
 
 def _check_types(content: Mapping[str, Any]) -> None:
@@ -228,26 +228,26 @@ def _build_converter(kind: Any) -> Callable[[Any], Any]:
     return lambda value: value
 
 
-def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
+def write_samples(samples: Iterable[Sample], directory: Path, probe: str) -> Path:
     """Write a probe's samples to samples/PROBE.jsonl, one a line, and return that file's path."""
-    file = samples_file(folder, probe)
+    file = samples_file(directory, probe)
     with paths.replacing(file) as unfinished, unfinished.open("w") as sink:
         sink.writelines(sample.to_line() for sample in samples)
     return file
 
 
-def samples_file(folder: Path, probe: str) -> Path:
+def samples_file(directory: Path, probe: str) -> Path:
     """Return the path of a probe's samples in the directory of a run."""
-    return folder / "samples" / f"{probe}.jsonl"
+    return directory / "samples" / f"{probe}.jsonl"
 
 
-def read_samples(folder: Path, probe: str, at_least: int = 0) -> tuple[Sample, ...]:
+def read_samples(directory: Path, probe: str, at_least: int = 0) -> tuple[Sample, ...]:
     """Return the samples that `write_samples` wrote.
 
     Raises:
         ValueError: a line is no sample, or there are fewer than `at_least`.
     """
-    file = samples_file(folder, probe)
+    file = samples_file(directory, probe)
     samples = formats.read_records(file, _parse_sample, "sample")
     if len(samples) < at_least:
         raise ValueError(f"{file} is cut off: it has {len(samples)} of {at_least} samples")

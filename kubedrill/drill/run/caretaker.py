@@ -31,21 +31,25 @@ from kubedrill.cluster.operate.health import logs, node_age, status
 from kubedrill.cluster.twin.running import omissions
 from kubedrill.cluster.twin.saved import twin_edits
 from kubedrill.drill.probes import in_pod, manifest
-from kubedrill.drill.report.summary import judged_figures
+from kubedrill.drill.probes.manifest import NAMESPACE, RUN_LABEL
+from kubedrill.drill.report.summary import limit_table
 from kubedrill.drill.results import history
 from kubedrill.drill.results.run import Run
 from kubedrill.drill.run import workload
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.controllers import dns_placement
 from kubedrill.drill.run.lab import Lab
-from kubedrill.drill.run.safeguards import other_runs
 from kubedrill.drill.run.sampling.monitor import POD, SECOND_POD
 from kubedrill.system import parallel
-from kubedrill.system.errors import ClusterHint, CommandFailed, KubedrillError
+from kubedrill.system.errors import Busy, ClusterHint, CommandFailed, KubedrillError, TimedOut
+from kubedrill.system.shell import Result
 from kubedrill.system.terminal.console import Console
+from kubedrill.system.wait import Clock, until
 
 _REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
+# A run writes at least twice a second.
+_QUIET_SECONDS = 2
 
 
 class Caretaker:
@@ -110,7 +114,7 @@ class Caretaker:
     def record(self, run: Run, taken: TimeAndLoad) -> None:
         """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""
         record = history.build_run_record(run, self.cluster.measurement_tags, taken, self.entry)
-        history.append(replace(record, judged=judged_figures.list_figures(run)))
+        history.append(replace(record, judged=limit_table.list_judged_figures(run)))
 
     def prepare(self, lab: Lab) -> None:
         """Remove what earlier runs left, and find out which namespaces are the user's.
@@ -183,7 +187,7 @@ class Caretaker:
         objects of another run.
         """
         self._skips_cleanup = True
-        other_runs.require_none(lab.kubectl, self.cluster.clock)
+        require_no_other_run(lab.kubectl, self.cluster.clock)
         if namespaces:
             with contextlib.suppress(CommandFailed):  # the user may lack the permission to look
                 self._make_remover(lab).await_deletions(*namespaces)
@@ -321,3 +325,36 @@ def _list_probe_deletions() -> list[tuple[str, ...]]:
         (*named_objects, "--ignore-not-found", "--namespace", manifest.NAMESPACE),
         ("configmaps", f"--selector={manifest.RUN_LABEL}", "--namespace", manifest.NAMESPACE),
     ]
+
+
+def require_no_other_run(kubectl: Callable[..., Result], clock: Clock) -> None:
+    """Raise Busy if test writes are arriving. Those of a killed run have stopped.
+
+    All runs share one namespace, which each of them empties first. That would end a colleague's
+    measurement, or a `measure` beside a drill, and the upgrade that it measures cannot be repeated.
+    """
+
+    def read_revisions() -> set[str]:
+        scope = (f"--namespace={NAMESPACE}", f"--selector={RUN_LABEL}")
+        output = "--output=jsonpath={.items[*].metadata.resourceVersion}"
+        return set(kubectl("get", "configmaps", *scope, output, check=False).stdout.split())
+
+    first_revisions = read_revisions()
+    if not first_revisions:
+        return
+    try:
+        until(
+            read_revisions,
+            lambda revisions: bool(revisions - first_revisions),
+            within=_QUIET_SECONDS,
+            every=0.5,
+            what="writes of another run",
+            clock=clock,
+        )
+    except TimedOut:
+        return
+    raise Busy(
+        "another run of kubedrill is measuring this cluster; nothing was changed",
+        evidence=[f"its test writes are arriving in the namespace {NAMESPACE}"],
+        todo=["wait until it ends"],
+    )

@@ -94,10 +94,10 @@ def _describe_setting(key: str, value: object) -> list[str]:
     return parts
 
 
-def drills(folder: Path) -> list[Scenario]:
+def drills(directory: Path) -> list[Scenario]:
     """Return the drills that the files of a directory declare, sorted by name."""
     declared_drills = []
-    for file in sorted(folder.glob("*.py")):
+    for file in sorted(directory.glob("*.py")):
         declared_drills += import_drills(file)
     return sorted(declared_drills, key=lambda drill: drill.name)
 

@@ -12,7 +12,6 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
-from kubedrill.drill import report
 from kubedrill.drill.judge import outages, recoveries
 from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.load import HostLoad, LoadLog
@@ -21,6 +20,7 @@ from kubedrill.drill.judge.verdict import Ending, judge
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.writes import WritesCheck, lost_writes
 from kubedrill.drill.probes.write import ledger, load_found
+from kubedrill.drill.report import writer
 from kubedrill.drill.results import linearizability, observed, porcupine, run_directories, run_files
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import ProbeFigures, Restored, Run, Sample, Window
@@ -31,26 +31,26 @@ from kubedrill.system.errors import KubedrillError
 LOAD_FILE = "load.json"
 
 
-def rejudge(folder: Path) -> tuple[Run, Run]:
+def rejudge(directory: Path) -> tuple[Run, Run]:
     """Judge a saved run again, and rewrite its report. Return the old and the new run.
 
     How the drill's function ended, and what it observed in the cluster, stay unchanged.
     """
-    saved, samples = read(folder)
-    with refusing_damage(folder):
-        new_run = recalculate(saved, samples, folder)
+    saved, samples = read(directory)
+    with refusing_damage(directory):
+        new_run = recalculate(saved, samples, directory)
         # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
         # that of a rehearsal, which may come from another run's requirements.
         if not is_final(saved) and not saved.is_rehearsal:
             new_run = _with_new_verdict(new_run)
         new_run = notes.note_failed_requests(new_run)
-        with paths.staging(folder, {run_files.FILE: run_files.render(new_run)}):
-            report.write(new_run, samples, folder)
+        with paths.staging(directory, {run_files.FILE: run_files.render(new_run)}):
+            writer.write(new_run, samples, directory)
     return saved, new_run
 
 
 @contextlib.contextmanager
-def refusing_damage(folder: Path) -> Iterator[None]:
+def refusing_damage(directory: Path) -> Iterator[None]:
     """Turn the errors that a run's missing or damaged files cause into a KubedrillError."""
     try:
         yield
@@ -58,7 +58,7 @@ def refusing_damage(folder: Path) -> Iterator[None]:
         is_explained = isinstance(error, OSError | ValueError)
         problem = str(error) if is_explained else f"{run_files.FILE} may be damaged: {error!r}"
         raise KubedrillError(
-            f"the run in {folder} cannot be judged again; nothing was changed",
+            f"the run in {directory} cannot be judged again; nothing was changed",
             evidence=problem.splitlines()[:3],
             todo=["see all runs: kubedrill report --list"],
         ) from error
@@ -88,25 +88,25 @@ def _read_load(directory: Path) -> HostLoad:
     return HostLoad() if log is None else HostLoad(log)
 
 
-def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
+def read(directory: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
     """Return a saved run and its samples by probe.
 
     Raises:
         KubedrillError: the directory has less evidence than the run was judged from.
     """
     samples = {}
-    with refusing_damage(folder):
-        saved = run_files.load(folder)
-        observed.load_strictly(folder)
-        if run_directories.has_owner(folder):  # older runs may never have had these files
-            (folder / observed.FILE).stat()
-            (folder / LOAD_FILE).stat()
+    with refusing_damage(directory):
+        saved = run_files.load(directory)
+        observed.load_strictly(directory)
+        if run_directories.has_owner(directory):  # older runs may never have had these files
+            (directory / observed.FILE).stat()
+            (directory / LOAD_FILE).stat()
         counts = {figures.lane: figures.samples for figures in saved.figures}
         for probe in saved.lanes:
             count = counts.get(probe.name, 0)
             # A run that ended before a pod's log was read has no samples of that pod's probes.
-            if count or run_files.samples_file(folder, probe.name).exists():
-                samples[probe.name] = run_files.read_samples(folder, probe.name, at_least=count)
+            if count or run_files.samples_file(directory, probe.name).exists():
+                samples[probe.name] = run_files.read_samples(directory, probe.name, at_least=count)
     return saved, samples
 
 

@@ -14,12 +14,12 @@ from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.images.saved import loaded as saved_builds
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill import report
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.verdict import (
     Ending,
 )
 from kubedrill.drill.judge.words import notes
+from kubedrill.drill.report import writer as report
 from kubedrill.drill.results import live, run_directories
 from kubedrill.drill.results.blocked import BlockedTarget
 from kubedrill.drill.results.live import DrillProgress, Live

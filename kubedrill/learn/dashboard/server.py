@@ -7,14 +7,21 @@ https://html.spec.whatwg.org/multipage/server-sent-events.html
 from __future__ import annotations
 
 import errno
+import os
 import sys
 import threading
+import webbrowser
+from collections.abc import Callable
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from importlib import resources
 from typing import Any
 
+from kubedrill.cluster.nodes.base import Provider
+from kubedrill.cluster.operate import cluster
+from kubedrill.learn.dashboard.feed import Feed
 from kubedrill.learn.dashboard.hub import Hub
+from kubedrill.system import dry_run, paths
 from kubedrill.system.errors import KubedrillError
 
 ADDRESS = "127.0.0.1"
@@ -161,3 +168,33 @@ def encode_events(sections: dict[str, str]) -> bytes:
     """
     events = "".join(f"event: {name}\ndata: {text}\n\n" for name, text in sections.items())
     return (events or ": nothing new\n\n").encode()
+
+
+def show(
+    provider: Provider, name: str, port: int, tell: Callable[[str], None], *, browser: bool
+) -> None:
+    """Serve the page of the cluster `name` until Ctrl-C.
+
+    Args:
+        browser: open the page in a browser, if there is a graphical display.
+    """
+    cluster.attach(provider, name)  # raises if the cluster does not exist
+    hub = Hub()
+    with Server(hub, port) as server:
+        dry_run.stop_before_change()
+        feed = Feed(provider, name, paths.state() / "runs", hub)
+        feed.start()
+        tell(f"the dashboard of {name} is at {server.url} (Ctrl-C stops it)")
+        try:
+            # Without a screen, a text browser might open and take over the terminal.
+            if browser and _has_screen():
+                webbrowser.open(server.url)
+            server.serve_forever(poll_interval=0.1)
+        except KeyboardInterrupt:
+            tell("the dashboard has stopped")
+        finally:
+            feed.stop()
+
+
+def _has_screen() -> bool:
+    return sys.platform == "darwin" or "DISPLAY" in os.environ or "WAYLAND_DISPLAY" in os.environ

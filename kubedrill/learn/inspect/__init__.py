@@ -25,7 +25,6 @@ __all__ = [
     "Check",
     "Component",
     "ComponentFile",
-    "File",
     "Flag",
     "Gate",
     "Source",
@@ -33,7 +32,6 @@ __all__ = [
     "as_data",
     "blocks",
     "components_of",
-    "of",
 ]
 
 

@@ -19,7 +19,7 @@ class Pod:
         uid: the UID in the names of the pod's cgroup and log directory. For a static pod, that is
             not the UID of its mirror pod in the API.
         owner: KIND/NAME; empty if the pod has no owner or the owner is unknown.
-        told_by: where `static` and `owner` were read, for display.
+        found_in: where `static` and `owner` were read, for display.
         ending: whether the pod is terminating.
     """
 
@@ -29,7 +29,7 @@ class Pod:
     static: bool
     owner: str
     containers: tuple[str, ...]
-    told_by: str
+    found_in: str
     ending: bool = False
 
 
@@ -83,7 +83,7 @@ class InspectedNode:
                 static=pod.get("source") == "file",
                 owner="",
                 containers=tuple(container["name"] for container in containers),
-                told_by="crictl pods",
+                found_in="crictl pods",
             )
         return pods
 
@@ -156,6 +156,6 @@ def _to_pod(item: Mapping[str, Any]) -> Pod:
         static=item["mirror"],
         owner=owner,
         containers=tuple(item["containers"]),
-        told_by=source,
+        found_in=source,
         ending=bool(item.get("ending")),
     )

@@ -68,7 +68,7 @@ def _find_service(kind: ComponentKind, node: InspectedNode) -> ComponentInstance
     process = processes[0] if processes else None
     unit = process.unit if process and process.unit else kind.unit
     path = properties.get("FragmentPath", "") if unit == kind.unit else ""
-    start = Start("systemd unit", f"{unit}.service", path, told_by=f"systemctl show {unit}")
+    start = Start("systemd unit", f"{unit}.service", path, found_in=f"systemctl show {unit}")
     if process:
         return ComponentInstance(kind, "running", start, process=process)
     if properties.get("LoadState") != "loaded":
@@ -94,7 +94,7 @@ def _merge_pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
     for uid, api_pod in api.pods(node.name).items():
         runtime_pod = pods.get(uid)
         if runtime_pod and runtime_pod.static:
-            pods[uid] = replace(api_pod, static=True, told_by=runtime_pod.told_by)
+            pods[uid] = replace(api_pod, static=True, found_in=runtime_pod.found_in)
         else:
             pods[uid] = api_pod
     return {
@@ -147,26 +147,26 @@ def _describe_process_start(process: Process) -> Start:
     """Tell from its cgroup what has started a process that belongs to no known pod."""
     cgroup = f"/proc/{process.pid}/cgroup"
     if process.unit:
-        return Start("systemd unit", f"{process.unit}.service", told_by=cgroup)
+        return Start("systemd unit", f"{process.unit}.service", found_in=cgroup)
     if process.pod:
-        return Start("pod", process.pod, told_by=f"{cgroup}; runtime and API do not list it")
-    return Start("process", str(process.pid), told_by=cgroup)
+        return Start("pod", process.pod, found_in=f"{cgroup}; runtime and API do not list it")
+    return Start("process", str(process.pid), found_in=cgroup)
 
 
 def _describe_pod_start(pod: Pod, manifest_path: str, api: ApiFacts) -> Start:
     if pod.static:
-        return Start("static pod", pod.name, manifest_path, told_by=pod.told_by)
+        return Start("static pod", pod.name, manifest_path, found_in=pod.found_in)
     if not pod.owner:
-        source = pod.told_by
+        source = pod.found_in
         if api.error:
             source += f"; only the API knows its owner: {api.error}"
-        return Start("pod", pod.name, told_by=source)
+        return Start("pod", pod.name, found_in=source)
     owner_kind, _, owner_name = pod.owner.partition("/")
     replica_set = api.workload(owner_kind, owner_name) if owner_kind == "ReplicaSet" else None
     # Report the ReplicaSet's Deployment instead, if it has one.
     if replica_set and replica_set["owner"] != _NO_OWNER:
         owner_kind, _, owner_name = str(replica_set["owner"]).partition("/")
-    return Start(owner_kind, owner_name, told_by=pod.told_by)
+    return Start(owner_kind, owner_name, found_in=pod.found_in)
 
 
 def _describe_down(
@@ -199,14 +199,14 @@ def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -
     for path, manifest in node.manifests.items():
         if kind.container in _list_container_names(manifest):
             pod_name = _static_pod_name(manifest, node)
-            start = Start("static pod", pod_name, path, told_by="the manifest")
+            start = Start("static pod", pod_name, path, found_in="the manifest")
             reason = "its manifest exists, but no pod runs"
             return ComponentInstance(kind, "down", start, reason, manifest=manifest)
 
     kind_and_workload = api.with_container(kind.container)
     if kind_and_workload:
         workload_kind, workload = kind_and_workload
-        start = Start(workload_kind, str(workload["name"]), told_by="the API")
+        start = Start(workload_kind, str(workload["name"]), found_in="the API")
         readiness = f"{workload['ready']} of {workload['desired'] or 0} pods are ready"
         # Having no pod is a failure only if the component must run on this node, like kube-proxy.
         state: State = "down" if kind.expected_on(node.role) else "absent"

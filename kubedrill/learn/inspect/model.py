@@ -18,13 +18,13 @@ class Start:
     Args:
         kind: systemd unit, static pod, DaemonSet, Deployment, or another owner; empty if unknown.
         path: the unit file or the manifest; empty if the node has none.
-        told_by: the command, file or field in which this was read.
+        found_in: the command, file or field in which this was read.
     """
 
     kind: str
     name: str
     path: str = ""
-    told_by: str = ""
+    found_in: str = ""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".strip() or "unknown"

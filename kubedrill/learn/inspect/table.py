@@ -1,13 +1,17 @@
-"""Format inspected components as tables or JSON."""
+"""Format inspected components as tables or JSON, with the explanations of their settings."""
 
 from __future__ import annotations
 
+import functools
+import json
+import tomllib
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
+from importlib import resources
 from itertools import groupby
 from typing import Any
 
-from kubedrill.learn.inspect import explain
+from kubedrill.learn.inspect import parse
 from kubedrill.learn.inspect.model import Check, Component, ComponentFile, Gate, Source
 from kubedrill.system.terminal.console import join_first
 
@@ -50,9 +54,10 @@ def blocks(components: Sequence[Component], *, detailed: bool, explained: bool) 
 def as_data(component: Component, *, explained: bool) -> dict[str, Any]:
     """Return a component as data for JSON. With `explained`, each flag has its explanation."""
     data = asdict(component)
+    data["started"]["told_by"] = data["started"].pop("found_in")  # users' scripts read this key
     if explained:
         for flag in data["flags"]:
-            flag["explanation"] = explain.flag(component.name, flag["name"])
+            flag["explanation"] = explain_flag(component.name, flag["name"])
     return data
 
 
@@ -82,7 +87,7 @@ def details(component: Component, *, explained: bool) -> Iterator[Block]:
     if component.files:
         yield _tabulate_files(component.files)
     flags = [
-        (f"--{flag.name}", flag.value, explain.flag(component.name, flag.name))
+        (f"--{flag.name}", flag.value, explain_flag(component.name, flag.name))
         for flag in component.flags
     ]
     yield from _show_values("flag", component.flags_from, flags, explained=explained)
@@ -140,8 +145,8 @@ def _name_notable_gates(component: Component) -> str:
 
 def _tabulate_summary(component: Component) -> Block:
     started_by = str(component.started)
-    if component.started.told_by:
-        started_by += f" ({component.started.told_by})"
+    if component.started.found_in:
+        started_by += f" ({component.started.found_in})"
     facts = {
         "started by": started_by,
         "version": f"{component.version} ({component.version_from})" if component.version else "",
@@ -226,8 +231,8 @@ def _show_content(component: Component, source: Source, *, explained: bool) -> I
         yield Block(f"  {source.name}", lines=lines)
     elif source.name in ("configz", "config dump"):
         fields = []
-        for name, explanation in explain.fields(component.name).items():
-            value = explain.value(source.content, name)
+        for name, explanation in explain_fields(component.name).items():
+            value = read_field(source.content, name)
             if value is not None:
                 fields.append((name, value, explanation))
         origin = f"{source.name}; all fields: --json"
@@ -256,3 +261,42 @@ def _show_values(
         if explanation:
             lines.append(f"        {explanation}")
     yield Block("", lines=tuple(lines))
+
+
+@functools.cache
+def _load_explanations() -> dict[str, dict[str, dict[str, str]]]:
+    """Return the texts by component, then 'flags' or 'fields', then name."""
+    return tomllib.loads((resources.files(__package__) / "explanations.toml").read_text())
+
+
+def explain_flag(component: str, name: str) -> str:
+    """Return what a flag of a component does and why it matters; '' if there is no such text."""
+    component_flags = _load_explanations().get(component, {}).get("flags", {})
+    common_flags = _load_explanations()["common"]["flags"]
+    return component_flags.get(name) or common_flags.get(name, "")
+
+
+def explain_fields(component: str) -> dict[str, str]:
+    """Return the explanation of each configuration field. Names have a dot between levels."""
+    return _load_explanations().get(component, {}).get("fields", {})
+
+
+def read_field(content: Any, field: str) -> str | None:
+    """Return the value of a field in a parsed configuration as text; None if it is missing.
+
+    Args:
+        field: a dotted path, matched without regard to case. A key may itself contain dots, as the
+            names of containerd's plugins do, so the path cannot simply be split.
+    """
+    if not isinstance(content, dict):
+        return None
+    if any(key.lower() == field.lower() for key in content):
+        field_value = parse.read_field(content, field)
+        return field_value if isinstance(field_value, str) else json.dumps(field_value)
+    for key, inner_content in content.items():
+        prefix = f"{key}."
+        if field.lower().startswith(prefix.lower()):
+            text = read_field(inner_content, field[len(prefix) :])
+            if text is not None:
+                return text
+    return None

@@ -18,14 +18,13 @@ from kubedrill.cluster.nodes.docker.provider import STORES, stores_of
 from kubedrill.cluster.nodes.nodes import filter_by_role
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.health import logs
-from kubedrill.production.runbook import placeholders, preparation, work
+from kubedrill.production.runbook import placeholders, preparation, progress, work
 from kubedrill.production.runbook.ansible_call import FILES_DIR
 from kubedrill.production.runbook.assets import read_asset
 from kubedrill.production.runbook.files import KUBECONFIG
 from kubedrill.production.runbook.loading import LoadedRunbook
 from kubedrill.production.runbook.preparation import HOME
-from kubedrill.production.runbook.progress import running_tasks
-from kubedrill.production.runbook.progress.output import UNBUFFERED, OutputCursor
+from kubedrill.production.runbook.progress import UNBUFFERED, OutputCursor
 from kubedrill.production.runbook.runbook import Runbook
 
 # The last byte of the jump host's IP address. The load balancer has 2, and the proxy 3.
@@ -99,7 +98,7 @@ class JumpHost:
         self.node = wrap(docker, f"{cluster.spec.name}-jump-host", address)
         self._cursor = OutputCursor()
         # As of the last call of `follow`.
-        self.running_tasks: running_tasks.RunningTasks = {}
+        self.running_tasks: progress.RunningTasks = {}
 
     def create(
         self, image: str, other_names: Mapping[str, str], more_stores: Mapping[str, str]
@@ -194,7 +193,7 @@ class JumpHost:
             call = _build_playbook_call(runbook, loaded)
         else:
             call = self._build_script_call(runbook, loaded)
-        reset = running_tasks.build_reset(is_playbook=runbook.is_playbook)
+        reset = progress.build_reset(is_playbook=runbook.is_playbook)
         start = loaded.files.locate()
         texts = {
             **loaded.texts,
@@ -215,12 +214,12 @@ class JumpHost:
     def follow(self, show: Callable[[str], None]) -> int | None:
         """Pass new output lines to `show`. Return the exit status, or None before the end."""
         new_lines = f"tail -n +{self._cursor.lines_read + 1} output | head -n {_MAX_LINES}"
-        state = f"echo $(cat status); {running_tasks.SCRIPT}"
+        state = f"echo $(cat status); {progress.SCRIPT}"
         script = f"cd {HOME}; touch {_HEARTBEAT_FILE}; {state}; {new_lines}"
         text = self.node.run(["sh", "-c", script], timeout=60).stdout
         # The first line is the exit status, which is empty while the runbook runs.
         status, tasks, *lines, unfinished = text.split("\n")
-        self.running_tasks = running_tasks.parse(tasks)
+        self.running_tasks = progress.parse(tasks)
         may_have_more_output = len(lines) >= _MAX_LINES
         has_ended = status != "" and not may_have_more_output
         for line in self._cursor.advance(lines, unfinished, has_ended=has_ended):

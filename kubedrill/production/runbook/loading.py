@@ -24,7 +24,7 @@ from kubedrill.production.runbook import (
 )
 from kubedrill.production.runbook.files import RunbookFiles
 from kubedrill.production.runbook.inventory import InventoryMap, InventoryNode, UserInventory
-from kubedrill.production.runbook.layouts import limits, script_syntax
+from kubedrill.production.runbook.layouts import script_syntax
 from kubedrill.production.runbook.offline_ansible import LoadedPlay, LoadedTask, OfflineAnsible
 from kubedrill.production.runbook.runbook import SEE_THE_GUIDE, Runbook
 from kubedrill.production.runbook.work import PlannedWork, Work
@@ -33,6 +33,8 @@ from kubedrill.system.errors import InvalidSpec
 _ADD_ANSWER = "say what to type: --answer yes, or --answer '' for the key Enter"
 # A line of shell that is not indented, and waits for input: `read -p` or `select`.
 _SHELL_PROMPT = re.compile(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)")
+# The value of `--accept`.
+_LIMIT_OMISSION = "limit"
 
 
 @dataclass(frozen=True)
@@ -138,12 +140,12 @@ def load_playbook(
         evidence = [*refusal.evidence, *notes]
         raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
 
-    omissions = limits.list_omissions(nodes, playbook.within_limit, user_inventory)
+    omissions = list_limit_omissions(nodes, playbook.within_limit, user_inventory)
     tasks = [task for play in playbook.plays for task in play.tasks]
     made_groups = [_to_group_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)
     warnings = _require_hosts(files.main, playbook.plays, inventory, made_groups)
-    warnings += map(limits.describe, omissions)
+    warnings += map(describe_limit, omissions)
     warnings += _list_unused_groups(runbook, files, user_inventory)
     warnings += _require_checked(_list_planned_work(tasks), checked_work)
     notes += _describe_inventory(user_inventory, inventory, playbook.group_variables)
@@ -309,3 +311,45 @@ def _describe_inventory(
     if replaced:
         notes.append(f"your connection settings are replaced: {', '.join(replaced)}")
     return notes
+
+
+def list_limit_omissions(
+    nodes: Sequence[InventoryNode], within_limit: Collection[str] | None, inventory: UserInventory
+) -> list[RunOmission]:
+    """Return the nodes that are not `within_limit`, as one omission. Raise if that is all.
+
+    A limit to whole roles is like a play for these roles. A limit to some nodes of a role can hide
+    the commonest mistake, which is to take down several of them at once.
+    """
+    if within_limit is None:
+        return []
+    left_out = [node for node in nodes if node.name not in within_limit]
+    if len(left_out) == len(nodes):
+        raise _refuse_empty_limit(inventory)
+    if not left_out:
+        return []
+    text = f"--limit leaves out {', '.join(node.key for node in left_out)}"
+    selected_roles = {node.role for node in nodes if node.name in within_limit}
+    if any(node.role in selected_roles for node in left_out):
+        return [
+            RunOmission("limit", _LIMIT_OMISSION, f"{text}, so a run on all nodes is not tested")
+        ]
+    return [RunOmission("roles", "", f"{text}; the verdict is for a run on the other nodes")]
+
+
+def describe_limit(omission: RunOmission) -> str:
+    """Return the warning that precedes a run."""
+    if not omission.name:
+        return omission.text
+    return f"{omission.text}; to pass, widen the limit or add --accept {shlex.quote(omission.name)}"
+
+
+def _refuse_empty_limit(inventory: UserInventory) -> InvalidSpec:
+    if inventory.within_limit:
+        host = inventory.within_limit[0]
+        todo = [
+            f"say what its hosts are, as in --group {shlex.quote(host)}=control-planes or =workers"
+        ]
+        return InvalidSpec("no node stands for a host that --limit selects", todo=todo)
+    todo = ["correct --limit, name its inventory with -i, or define its group with --group"]
+    return InvalidSpec("--limit selects no host and no node", todo=todo)

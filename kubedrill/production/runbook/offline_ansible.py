@@ -19,7 +19,8 @@ from kubedrill.cluster.nodes.docker import isolation
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.cluster.nodes.files import tar_of
 from kubedrill.production.runbook.ansible_call import ENVIRONMENT, FILES_DIR, REQUIREMENTS_DIR
-from kubedrill.production.runbook.ansible_versions import load_errors, releases
+from kubedrill.production.runbook.ansible_versions import releases
+from kubedrill.production.runbook.ansible_versions.releases import RELEASES
 from kubedrill.production.runbook.assets import read_asset
 from kubedrill.production.runbook.files import RunbookFiles
 from kubedrill.production.runbook.inventory import UserInventory
@@ -53,6 +54,11 @@ _PLACE = re.compile(r"(appears to be in '|Origin: )(?P<file>.*?)(': line |:)(?P<
 _VAULT_ADVICE = "use a copy without that file, and give harmless values with --variable"
 _MISSING_ROLE_ADVICE = (
     "list it in requirements.yml, or put it into roles/ or collections/ beside the playbook"
+)
+_REMOVED = re.compile(r"has been removed|was removed (from|in)")
+# Either too new or too old for this version, or misspelled.
+_UNKNOWN = re.compile(
+    r"couldn't resolve module|is not a valid attribute for|the callback \S+ was not found"
 )
 
 
@@ -216,7 +222,7 @@ def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> Inva
     return InvalidSpec(
         f"Ansible cannot load {main}",
         evidence=[printable(line) for line in evidence],
-        todo=[_choose_advice(reason, message), *load_errors.list_advice(reason, version)],
+        todo=[_choose_advice(reason, message), *_suggest_other_versions(reason, version)],
     )
 
 
@@ -226,3 +232,19 @@ def _choose_advice(reason: str, whole_message: str) -> str:
     if re.search(r"(?i)vault (format|envelope)", whole_message):
         return f"an encrypted file is damaged; {_VAULT_ADVICE}"
     return SEE_THE_GUIDE
+
+
+def _suggest_other_versions(error: str, chosen: str) -> list[str]:
+    """Return advice for an error message of Ansible; none if no other version can help."""
+    versions = list(RELEASES)
+    position = versions.index(chosen)
+    if _REMOVED.search(error):
+        others = versions[:position]
+    elif _UNKNOWN.search(error):
+        others = [version for version in versions if version != chosen]
+    else:
+        return []
+    if not others:
+        return []
+    flags = " or ".join(f"--ansible {version}" for version in others)
+    return [f"if it is written for another ansible-core than {chosen}, add {flags}"]

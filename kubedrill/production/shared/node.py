@@ -125,7 +125,7 @@ class SparedNode(ForeignNode):
 
 @dataclass(frozen=True)
 class RemoteNodes:
-    """The nodes of an existing cluster, as faults see them (`providers.base.ClusterNodes`).
+    """The nodes of an existing cluster, as faults see them (`nodes.base.ClusterNodes`).
 
     Faults run kubectl on any node with the role 'control-plane'. Only this host gets that role
     here, so all real nodes are listed as workers.

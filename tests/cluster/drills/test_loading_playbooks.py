@@ -10,12 +10,11 @@ import pytest
 
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.cluster.nodes.files import tar_of
-from kubedrill.production.runbook import ansible_call, ansible_image, files, loading, work
+from kubedrill.production.runbook import ansible_call, ansible_image, files, loading, progress, work
 from kubedrill.production.runbook.assets import read_asset
 from kubedrill.production.runbook.inventory import InventoryNode
 from kubedrill.production.runbook.preparation import HOME
-from kubedrill.production.runbook.progress import running_tasks
-from kubedrill.production.runbook.progress.output import UNBUFFERED
+from kubedrill.production.runbook.progress import UNBUFFERED
 from kubedrill.production.runbook.runbook import EXAMPLE, Runbook
 from kubedrill.system.errors import InvalidSpec
 
@@ -58,7 +57,7 @@ for _ in $(seq 90); do
     sleep 1
     grep -q RETRYING output && grep -q item=0 output && ! grep -q carl running && break
 done
-{running_tasks.SCRIPT}; cat output
+{progress.SCRIPT}; cat output
 """
 
 
@@ -195,7 +194,7 @@ def test_tasks_and_retries_are_known_while_they_run() -> None:
         archives=[("/", tar_of(files))],
     )
     tasks, _, output = result.output.partition("\n")
-    assert running_tasks.parse(tasks) == {"Retry {{ secret }}": ["anna"], "Sleep": ["bert"]}, output
+    assert progress.parse(tasks) == {"Retry {{ secret }}": ["anna"], "Sleep": ["bert"]}, output
     assert "RETRYING" in output
 
 

@@ -16,7 +16,7 @@ from kubedrill.cluster.kube.client import Kube
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.health import logs
 from kubedrill.learn import inspect
-from kubedrill.learn.inspect import Component, explain
+from kubedrill.learn.inspect import Component, table
 from kubedrill.system.errors import InvalidSpec, NotFound
 from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until
@@ -117,7 +117,7 @@ def test_gates_of_the_spec_are_told_as_set(found: tuple[Component, ...]) -> None
 def test_every_flag_that_kubeadm_sets_is_explained(found: tuple[Component, ...]) -> None:
     flags = {(one.name, flag.name) for one in found for flag in one.flags}
     assert len(flags) > 80
-    assert sorted(pair for pair in flags if not explain.flag(*pair)) == []
+    assert sorted(pair for pair in flags if not table.explain_flag(*pair)) == []
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,9 @@ def test_explained_fields_are_fields_of_this_version(
     config = next(one for one in found if one.name == name).source("configz")
     assert config is not None
     assert {
-        field for field in explain.fields(name) if explain.value(config.content, field) is None
+        field
+        for field in table.explain_fields(name)
+        if table.read_field(config.content, field) is None
     } <= missing
 
 

@@ -14,7 +14,7 @@ import fake_shell
 import pytest
 from kind_world import GO
 
-from kubedrill.bench.kind import config, image, storage
+from kubedrill.bench.kind import config, image
 from kubedrill.cluster.images.formats import oci
 from kubedrill.cluster.images.nodes.bundle import Bundle
 from kubedrill.system import paths, shell
@@ -116,7 +116,7 @@ class TestImage:
     ) -> None:
         file = tmp_path / "made" / "program"
         entrypoint = tmp_path / "module/images/base/files/usr/local/bin/entrypoint"
-        driver = tmp_path / "module" / storage.SOURCE
+        driver = tmp_path / "module" / image.STORAGE_SOURCE
         for path in (file, file.parent / "local-path-provisioner", entrypoint, driver):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(GO if path == driver else "x")
@@ -148,7 +148,7 @@ class TestImage:
                 assert version is not None
                 assert version.read() == b"v1.37.2"
                 assert manifest is not None
-                assert manifest.read().decode() == storage.read(GO).manifest
+                assert manifest.read().decode() == image.read_storage_driver(GO).manifest
 
         removed: list[str] = []
         left = {"kubedrill.stage=kind-images": [{"Id": "sha256:1"}]}

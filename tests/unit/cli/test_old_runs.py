@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cli.commands import old_runs
-from kubedrill.drill import report
+from kubedrill.drill.report.index import write_index
 from kubedrill.drill.results import run_directories, run_files
 from kubedrill.system import paths
 from kubedrill.system.errors import InvalidSpec
@@ -25,7 +25,7 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     runs = paths.state() / "runs"
     for name in (OLD, *OTHERS):
         shutil.copytree(paths.repository() / "tests/data/old_runs/late", runs / name)
-    report.index(runs)
+    write_index(runs)
     return runs
 
 
@@ -63,7 +63,7 @@ def test_the_index_reads_only_changed_reports(runs: Path, monkeypatch: pytest.Mo
         return load(directory)
 
     monkeypatch.setattr(run_files, "load", record)
-    page = report.index(runs).read_text()
+    page = write_index(runs).read_text()
     assert loaded == [OLD]
     assert "Another title." in page
     assert all(name in page for name in OTHERS)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from kubedrill.apps.checkup.findings import Finding
-from kubedrill.apps.checkup.fixes import json_patch, patch_file
+from kubedrill.apps.checkup.fixes import patch_file
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import api_group, key_of
@@ -59,7 +59,7 @@ def _collect_fixes(findings: Sequence[Finding], inventory: Inventory) -> _Fixes:
     for key, patch in patch_file.merge_by_object(findings).items():
         target = inventory.by_key.get(key)
         if isinstance(target, Located):
-            fixes.operations[key] = json_patch.list_operations(target.written, patch)
+            fixes.operations[key] = list_operations(target.written, patch)
     return fixes
 
 
@@ -111,7 +111,7 @@ def apply(
     fixed = []
     for item in objects:
         item_operations = by_origin.get(id(item.written), ())
-        fixed.append(item.copy_with(json_patch.apply(item, item_operations)))
+        fixed.append(item.copy_with(apply_operations(item, item_operations)))
     for content in fixes.new.values():
         new = Located(content)
         new.file = FILE_OF_ADDED_OBJECTS
@@ -148,3 +148,54 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
     except OSError as error:
         message = f"{directory} cannot be written: {error.strerror}"
         raise system_errors.explain_write_error(error, message, "name another one") from error
+
+
+def list_operations(written: Object, change: Object) -> list[Object]:
+    """Return the operations that apply a change's spec to `written`, the object in the file.
+
+    With a strategic merge patch, kustomize would move the patched container to the front, and merge
+    ports that have the same number (kubernetes-sigs/kustomize, issues 5904 and 3426).
+
+    A `test` of the old value precedes each operation that sets a field. If the user edits that
+    field later, kustomize fails instead of overwriting it.
+    """
+    return list(_list_merge_operations(written["spec"], change["spec"], "/spec"))
+
+
+def _list_merge_operations(old: Any, new: Any, path: str) -> Iterator[Object]:
+    """Yield the operations that merge `new` into `old`, which is at the JSON pointer `path`."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key, value in new.items():
+            yield from _list_merge_operations(old.get(key), value, f"{path}/{key}")
+    elif path.endswith("/containers"):
+        names = [container["name"] for container in old]
+        for container in new:
+            index = names.index(container["name"])
+            yield {"op": "test", "path": f"{path}/{index}/name", "value": container["name"]}
+            yield from _list_merge_operations(old[index], container, f"{path}/{index}")
+    # A change's list starts with the existing entries, so append only the rest.
+    elif isinstance(old, list):
+        for entry in new[len(old) :]:
+            yield {"op": "add", "path": f"{path}/-", "value": entry}
+    elif old != new:
+        # For kustomize, a missing field equals null.
+        yield {"op": "test", "path": path, "value": old}
+        yield {"op": "add", "path": path, "value": new}
+
+
+def apply_operations(item: Object, operations: Sequence[Object]) -> Object:
+    """Return a patched copy of an object. Supports only what `list_operations` produces."""
+    patched: Object = json.loads(json.dumps(item))
+    for operation in operations:
+        if operation["op"] == "test":
+            continue
+        # The path is a JSON pointer, such as /spec/replicas. A last step of '-' appends to a list.
+        *steps, last = operation["path"].removeprefix("/").split("/")
+        parent: Any = patched
+        for step in steps:
+            parent = parent[int(step) if isinstance(parent, list) else step]
+        if last == "-":
+            parent.append(operation["value"])
+        else:
+            parent[last] = operation["value"]
+    return patched

@@ -16,8 +16,8 @@ from kubedrill.cluster.images.formats import archives
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.operate.cluster import Cluster, local_platform
 from kubedrill.cluster.operate.container_images import load, loaded_images
-from kubedrill.drill import report
 from kubedrill.drill.faults.errors import Unsupported
+from kubedrill.drill.report import writer
 from kubedrill.drill.run import Scenario, runner
 from kubedrill.drill.run.controllers import audit_log
 from kubedrill.drill.run.pool import Pool
@@ -79,7 +79,7 @@ class Site:
     adaptations: set[str] = field(default_factory=set)
     is_audited: bool = False
     measure: Callable[..., contextlib.AbstractContextManager[runner.Measured]] = runner.measure
-    pages: PageWriter = report
+    pages: PageWriter = writer
 
 
 @contextlib.contextmanager

@@ -10,15 +10,17 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.apps.rehearsal.evidence import Evidence, RowKind, RunOutcome
-from kubedrill.apps.rehearsal.judge import blocked, containers, omitted, table
+from kubedrill.apps.rehearsal.evidence import EventFailure, Evidence, RowKind, RunOutcome
+from kubedrill.apps.rehearsal.judge import containers, omitted, table
 from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow, measure_rows
+from kubedrill.apps.rehearsal.judge.table import JudgedCell
 from kubedrill.drill.judge import verdict as run_verdict
 from kubedrill.drill.judge.findings import controllers, omissions
-from kubedrill.drill.judge.requirements import AWAKE
+from kubedrill.drill.judge.requirements import AWAKE, mark_undecided
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.words.cell_sentences import CONTROLLER, SHALLOW_KINDS
+from kubedrill.drill.results import blocked
 from kubedrill.drill.results.run import Cause, Cell, CellState, Requirement, Run, Sample
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
@@ -38,6 +40,8 @@ _MIN_REQUEST_SHARE = 0.8
 # The seconds before the first event in which the host's idle load is measured.
 _REST_SECONDS = 3
 _OVERLOAD_NOTE = "the probes' requests are slow even at rest, and may overload this host"
+# The verdict's first line names the targets.
+_FIREWALL_DOUBT = "the firewall may be the cause"
 
 
 def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence) -> Run:
@@ -48,14 +52,14 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     """
     rows = list(measure_rows(run, samples, evidence))
     judged_cells = [
-        blocked.excuse_cell(cell, evidence) for cell in table.judge_table(rows, evidence)
+        excuse_blocked_cell(cell, evidence) for cell in table.judge_table(rows, evidence)
     ]
     run_requirements = [
         item if item.ok else omissions.accept(item, evidence.limits.accepted_omissions)
         for item in run.requirements
         if not table.belongs_to_cell(item)
     ]
-    run_requirements = blocked.excuse_requirements(run_requirements, evidence)
+    run_requirements = excuse_blocked_requirements(run_requirements, evidence)
     drill_requirements = [item for item in run_requirements if not omitted.is_omission(item)]
     cell_requirements = [claim.requirement for cell in judged_cells for claim in cell.claims]
     requirements = (*run_requirements, *cell_requirements)
@@ -65,9 +69,9 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     cells = tuple(
         _apply_controller_findings(cell, drill_requirements, evidence) for cell in this_run.cells
     )
-    this_run = replace(this_run, blocked=blocked.list_suspects(cells, drill_requirements, evidence))
+    this_run = replace(this_run, blocked=list_blocked_suspects(cells, drill_requirements, evidence))
     run = _merge_with_later_runs(run, this_run, cells, requirements, evidence)
-    run = blocked.fold_note(run, evidence)
+    run = fold_firewall_note(run, evidence)
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
     if run.verdict == "failed" and run.rehearsal.by_cells:
         remarks += [f"also: {trouble}" for trouble in _list_later_troubles(evidence)]
@@ -125,7 +129,7 @@ def _judge_omissions(requirements: Sequence[Requirement], evidence: Evidence) ->
         return RunOutcome("passed", "", "", ())
     judged = run_verdict.judge(Ending(), unmet, [])
     outcome = RunOutcome(judged.verdict, judged.cause, judged.reason, (), by_requirements=True)
-    return replace(outcome, blocked=blocked.list_suspects((), unmet, evidence))
+    return replace(outcome, blocked=list_blocked_suspects((), unmet, evidence))
 
 
 def summarize_run(run: Run) -> RunOutcome:
@@ -289,3 +293,61 @@ def _describe_other_containers(evidence: Evidence) -> Iterator[str]:
     for event in evidence.played.events:
         for text in containers.describe(containers.list_failed(pods, event)):
             yield f"during {event.kind.name}, {text}"
+
+
+def excuse_blocked_cell(judged: JudgedCell, evidence: Evidence) -> JudgedCell:
+    cell = judged.cell
+    ends = [event.window[1] for event in evidence.played.events if event.kind.name == cell.event]
+    targets = [target for target in evidence.blocked if target.since <= max(ends)]
+    if cell.state != "failed" or not targets or cell.problem == EventFailure.NOT_EMPTIED:
+        return judged
+    claims = [
+        claim._replace(requirement=_blame_firewall(claim.requirement)) for claim in judged.claims
+    ]
+    cell = replace(
+        cell,
+        state="undecided",
+        missed=(),
+        doubt=_FIREWALL_DOUBT,
+        notes=(_FIREWALL_DOUBT, *cell.notes),
+    )
+    return judged._replace(cell=cell, claims=claims)
+
+
+def excuse_blocked_requirements(
+    requirements: Sequence[Requirement], evidence: Evidence
+) -> list[Requirement]:
+    """Return the requirements outside the table, such as that the application starts.
+
+    A proven failure, such as a write that etcd has lost, is not the application's, and stays.
+    """
+    if not evidence.blocked:
+        return list(requirements)
+    return [item if _is_beyond_doubt(item) else _blame_firewall(item) for item in requirements]
+
+
+def list_blocked_suspects(
+    cells: Sequence[Cell], requirements: Sequence[Requirement], evidence: Evidence
+) -> tuple[str, ...]:
+    """Return the blocked targets, if they may be why a run has ended early or has no verdict."""
+    doubts = [*(cell.doubt for cell in cells), *(item.excuse for item in requirements)]
+    has_not_started = evidence.ending.error and evidence.ending.cause != "busy" and not cells
+    return tuple(map(str, evidence.blocked)) if has_not_started or _FIREWALL_DOUBT in doubts else ()
+
+
+def fold_firewall_note(run: Run, evidence: Evidence) -> Run:
+    """Leave the note on the blocked targets to the full report, if the verdict names them."""
+    note = blocked.describe(evidence.blocked)
+    if run.rehearsal.blocked and note in run.notes and note not in run.background:
+        return replace(run, background=(*run.background, note))
+    return run
+
+
+def _is_beyond_doubt(requirement: Requirement) -> bool:
+    return requirement.proven and requirement.rule.get("omission") != "failed-job"
+
+
+def _blame_firewall(requirement: Requirement) -> Requirement:
+    if requirement.state != "not met":
+        return requirement
+    return mark_undecided(replace(requirement, proven=False), _FIREWALL_DOUBT)

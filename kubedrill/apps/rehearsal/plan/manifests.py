@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import NamedTuple
 
-from kubedrill.apps.checkup import rules
+from kubedrill.apps.checkup import rules, teams
 from kubedrill.apps.checkup.findings import Disruption, Finding
-from kubedrill.apps.checkup.fixes import component
+from kubedrill.apps.checkup.fixes import component, hazards
 from kubedrill.apps.checkup.gate import CheckupGate
 from kubedrill.apps.rehearsal.evidence import Advice
-from kubedrill.apps.rehearsal.plan import worker_advice
 from kubedrill.cluster.images.formats import archives
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.api_server import defaults, operators
@@ -20,7 +20,7 @@ from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.objects import Located, list_hooks
 from kubedrill.cluster.manifests.pods import find_containers
 from kubedrill.cluster.manifests.sources.rendering import HelmChart
-from kubedrill.cluster.manifests.workloads import Inventory
+from kubedrill.cluster.manifests.workloads import Inventory, Workload
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,7 @@ class Manifests:
                     explains,
                 )
             )
-        return (*advice, *worker_advice.list_advice(self.inventory))
+        return (*advice, *list_worker_advice(self.inventory))
 
     def _list_affected_names(self, finding: Finding) -> tuple[str, ...]:
         """Return the workload of a finding, and the Services that send requests to it."""
@@ -179,3 +179,47 @@ def _describe_finding(finding: Finding) -> str:
     if finding.patch:
         return f"{problem}; fix: {finding.remedy}"
     return f"{problem}; {finding.remedy}"
+
+
+class _Weakness(NamedTuple):
+    """A possible cause of downtime. `rule` names the `checkup` rule that describes it."""
+
+    rule: str
+    problem: str
+    fix: str
+
+
+def list_worker_advice(inventory: Inventory) -> Iterator[Advice]:
+    """Yield the weaknesses of the workloads that have no Service for clients.
+
+    A worker here is a workload without a Service for clients, such as a queue consumer. A checkup
+    does not report its single replica or missing readiness probe, because the manifests do not show
+    whether anybody waits for it. A rehearsal can measure that.
+    """
+    for workload in inventory.workloads:
+        item = workload.item
+        if teams.has_clients(workload) or not isinstance(item, Located):
+            continue
+        for rule, problem, fix in _list_weaknesses(workload):
+            text = f"{workload}: {problem} ({rule}, {item.place()}); fix: {fix}"
+            # Reuse the kinds of disruption that the `checkup` rule of the same name explains.
+            explains = tuple(sorted(rules.RULES[rule].explains))
+            yield Advice(rule, text, (str(workload),), explains, is_for_outages=True)
+
+
+def _list_weaknesses(workload: Workload) -> Iterator[_Weakness]:
+    condition = "but only if two pods may work at the same time"
+    if workload.kind == "Deployment" and hazards.may_end_all_pods(workload):
+        strategy = workload.item["spec"].get("strategy", {}).get("type", "RollingUpdate")
+        problem = f"its strategy {strategy} ends all pods before new ones work"
+        yield _Weakness(
+            "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
+        )
+    elif workload.min_replicas == 1:
+        yield _Weakness("one-replica", "it has only one pod", f"a second pod, {condition}")
+    containers = workload.template["containers"]
+    if all({"readinessProbe", "startupProbe"}.isdisjoint(container) for container in containers):
+        problem = "it has no readiness probe, so old pods leave before new ones work"
+        yield _Weakness(
+            "no-readiness", problem, "a readiness probe that fails until the program takes work"
+        )

@@ -14,9 +14,8 @@ from kubedrill.apps.rehearsal import evidence as evidence_file
 from kubedrill.apps.rehearsal.evidence import Evidence
 from kubedrill.apps.rehearsal.judge import table
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
-from kubedrill.drill import report
 from kubedrill.drill.judge.words import notes
-from kubedrill.drill.report import cells, publish
+from kubedrill.drill.report import cells, publish, writer
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Run, Sample, Step
@@ -178,7 +177,7 @@ def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
     )
 
 
-def write(result: RehearsalResult, pages: PageWriter = report) -> RehearsalResult:
+def write(result: RehearsalResult, pages: PageWriter = writer) -> RehearsalResult:
     """Write all files of a report anew, or none."""
     contents = {
         run_files.FILE: run_files.render(result.run),

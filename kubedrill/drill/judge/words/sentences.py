@@ -12,11 +12,15 @@ from kubedrill.drill.judge import quorum
 from kubedrill.drill.judge.findings import controllers, failovers, flaws, lost_agents, omissions
 from kubedrill.drill.judge.limits import RECOVERY_TIME
 from kubedrill.drill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
-from kubedrill.drill.judge.words import cell_sentences, notes, worst_outage
+from kubedrill.drill.judge.words import cell_sentences, notes
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.judge.words.requirement_sentences import describe_requirement, name_target
 from kubedrill.drill.results import blocked
-from kubedrill.drill.results.run import Requirement, Run
+from kubedrill.drill.results.run import ProbeFigures, Requirement, Run
+
+# The built-in probes that behave like real clients. The others call one fixed server or node, even
+# if it is dead.
+_CLIENT_PROBES = ("pod-service", "address", "pod-dns", "api-write", "api-read", "pod-api")
 
 
 def headline(run: Run) -> str:
@@ -84,9 +88,9 @@ def _list_lines(run: Run) -> list[str]:
             others = [f"also: {first}", *further]
             first = root_cause
     has_given_up = run.has_stopped_early and any(step.kind == "fail" for step in run.steps)
-    is_told_first = not run.by_requirements or _is_expectation_first(run)
-    if missed_by_agents or (has_given_up and is_told_first):
-        first = "; ".join(filter(None, [worst_outage.describe(run), first]))
+    is_stop_the_reason = not run.by_requirements or _is_expectation_first(run)
+    if missed_by_agents or (has_given_up and is_stop_the_reason):
+        first = "; ".join(filter(None, [describe_worst_outage(run), first]))
     return [first, *others]
 
 
@@ -128,7 +132,7 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     items = [item for item in items if item.kind != EXPECTATION or item.measured not in reason]
     # The same goes for an obstacle at which the drill has ended.
     if run.has_stopped_early:
-        items = [item for item in items if not _is_told(flaws.read_obstacle(item), reason)]
+        items = [item for item in items if not _is_in_reason(flaws.read_obstacle(item), reason)]
     if has_unmet_precondition(run):
         lines = [f"this precondition does not hold: {reason}"]
     else:
@@ -146,7 +150,7 @@ def has_unmet_precondition(run: Run) -> bool:
     return run.verdict == "inconclusive" and any(step.text == reason for step in run.steps)
 
 
-def _is_told(problem: str, reason: str) -> bool:
+def _is_in_reason(problem: str, reason: str) -> bool:
     return bool(problem) and problem in reason
 
 
@@ -269,3 +273,27 @@ def _describe_all_met(run: Run) -> str:
     if len(run.requirements) == 1:
         return describe_requirement(run, run.requirements[0])
     return f"the cluster met all {len(run.requirements)} requirements of {run.drill}"
+
+
+def describe_worst_outage(run: Run) -> str:
+    """Return a clause on the longest failures, or ''. The user's Services come first.
+
+    Without this, the verdict would not mention the impact on clients.
+    """
+    with_outage = [figures for figures in run.figures if figures.windows]
+    user_probes = [figures for figures in with_outage if words.is_user_probe(run, figures.lane)]
+    drill_probes = [figures for figures in with_outage if figures.lane in _CLIENT_PROBES]
+    worst = max(user_probes or drill_probes, key=_count_failing_seconds, default=None)
+    return words.describe_longest(run, worst) if worst else ""
+
+
+def _count_failing_seconds(figures: ProbeFigures) -> float:
+    """Return for how long requests kept failing, even if some succeeded in between."""
+    seconds = [figures.longest]
+    for recovery in words.list_fault_recoveries(figures, between=None):
+        # From the first failed request until the failures stopped.
+        failing = recovery.lasted - recovery.first
+        failed_count = recovery.failed - recovery.stray  # without an isolated late timeout
+        if words.is_lasting(failed_count, failing, figures.longest):
+            seconds.append(failing)
+    return max(seconds)

@@ -305,3 +305,25 @@ def _shorten(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
         if not (is_last and entry.row.probe in failed_probes):
             kept.remove(entry)
     return kept
+
+
+def list_judged_figures(run: Run) -> dict[str, float]:
+    """Return seconds, keyed by labels that are stable across runs. Duplicates keep the worst.
+
+    A drill has a row in its table of limits for each such figure. A rehearsal has a cell instead.
+    """
+    # Take only results with a definite verdict.
+    figures = [
+        (f"{cell.service}: longest outage, {cell.event}", cell.downtime)
+        for cell in run.rehearsal.cells
+        if cell.requests and cell.state in ("ok", "failed", "known")
+    ]
+    for row in list_all_rows(run):
+        if row.figure and row.mark in ("PASS", "FAIL"):
+            figures.append((row.label, row.figure.value))
+    worst: dict[str, float] = {}
+    for label, seconds in figures:
+        rounded = round(seconds, 2) if math.isfinite(seconds) else seconds
+        worst[label] = max(rounded, worst.get(label, 0))
+    # An infinite figure, such as a recovery that never came, cannot be plotted.
+    return {label: seconds for label, seconds in worst.items() if math.isfinite(seconds)}

@@ -1,1 +1,1 @@
-"""Checks that drills share: of the control plane, DNS, disks and the API endpoint."""
+"""Checks that drills share: of the control plane, node agents, DNS, disks and the firewall."""

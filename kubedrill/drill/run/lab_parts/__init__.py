@@ -1,1 +1,1 @@
-"""How `Lab` waits, keeps faults in place, and excuses missed requirements."""
+"""How `Lab` keeps faults in place (`fault_block.py`), waits, and records a run."""

@@ -1,7 +1,7 @@
 """Work out from a fault's type which nodes and which of the user's Services it affects.
 
-This module knows only what a fault is meant to do. The package `recording` observes what was really
-down.
+This module knows only what a fault is meant to do, and refuses one that could not do it. The
+package `recording` observes what was really down.
 """
 
 from __future__ import annotations

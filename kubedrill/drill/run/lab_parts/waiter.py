@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+import re
+from collections.abc import Callable, Collection
 from typing import Protocol, TypeVar
 
 from kubedrill.cluster.kube import client
 from kubedrill.cluster.kube.client import Kube
+from kubedrill.cluster.kube.diagnosis.missing_pods import MissingPods
+from kubedrill.cluster.nodes.base import KUBERNETES_ROLES
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.perform import NoControlPlane
 from kubedrill.drill.faults.targets import NoTarget
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.run import timeouts
 from kubedrill.drill.run.checks import baseline
-from kubedrill.drill.run.lab_parts import awaited_pods
 from kubedrill.drill.run.observer import InternalsView
 from kubedrill.drill.run.output.narrator import Narrator, WaitProgress
 from kubedrill.system import live_line
@@ -23,6 +26,12 @@ from kubedrill.system.wait import until
 T = TypeVar("T")
 # Errors that are expected while a cluster is broken on purpose.
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
+# On a shared cluster, an unschedulable pod is not hopeless for this long, since the cluster
+# autoscaler may add a node. The wait itself tolerates a hopeless cause for a while longer.
+# Together, that is two rounds of the autoscaler, enough for it to announce a new node.
+_AUTOSCALER_GRACE_SECONDS = 9
+# How the scheduler and the API server say that a pod does not fit.
+_NO_ROOM = re.compile(r"\d Insufficient |\d Too many pods|exceeded quota")
 
 
 class _WaitingLab(Protocol):
@@ -157,7 +166,7 @@ class Waiter:
         excuse = (
             self._lab.internal.excuse([(began_at, self._lab.now())]) if may_be_slowness else None
         )
-        own_pods_lack_room = bool(self.awaited_workloads) and awaited_pods.lacks_room(reason)
+        own_pods_lack_room = bool(self.awaited_workloads) and _lacks_room(reason)
         if not is_before_faults and not excuse and not own_pods_lack_room:
             return Unmet(reason)
         return Inconclusive(reason, excuse)
@@ -169,7 +178,7 @@ class Waiter:
 
         Before any fault, the result may be a `Hopeless`, which ends the wait. Later it never is.
         """
-        cause = awaited_pods.explain(
+        cause = _explain_missing_pods(
             self._lab.api,
             self._lab.cluster,
             self._lab.namespace,
@@ -183,3 +192,38 @@ class Waiter:
             # A plain KubedrillError explains the delay, but does not end the wait.
             cause = KubedrillError(cause.what, todo=cause.todo)
         return self._adapt_cause(cause)
+
+
+def _explain_missing_pods(
+    api: Kube,
+    cluster: Cluster,
+    namespace: str,
+    workloads: Collection[str],
+    *,
+    waited: float,
+    is_shared: bool,
+) -> KubedrillError | None:
+    """Return an error that says why pods of some workloads are missing; None if unknown.
+
+    An error of the class `Hopeless` ends the wait early.
+
+    Args:
+        waited: seconds for which the drill has waited so far.
+    """
+    if not workloads:
+        return None
+    nodes = [node.name for node in cluster.nodes if node.role in KUBERNETES_ROLES]
+    may_get_new_node = is_shared and waited < _AUTOSCALER_GRACE_SECONDS
+    # The seconds for which an unscheduled pod does not count as hopeless.
+    scheduling_grace = math.inf if may_get_new_node else 0
+    name = cluster.spec.name
+    # With `since=0`, events of any age count.
+    missing_pods = MissingPods(
+        api, name, nodes, [namespace], since=0, starting=scheduling_grace, foreign=is_shared
+    )
+    return missing_pods.why(workloads)
+
+
+def _lacks_room(explanation: str) -> bool:
+    """Return whether Kubernetes has no room for a pod. That says nothing about a fault."""
+    return bool(_NO_ROOM.search(explanation))

@@ -40,7 +40,7 @@ _SERVICE_PROBES = ("service", "address", "pod-service", "pod-dns", "pod-api")
 
 
 class PageWriter(Protocol):
-    """Writes the pages of a run. The package `report` is one."""
+    """Writes the pages of a run. `report/writer.py` is one."""
 
     def write(
         self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path, /

@@ -19,6 +19,8 @@ from kubedrill.cluster.host.cpu import CpuLog, CpuTime
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.operate import surroundings
 from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.probes.base import Probe, ProbeResult
+from kubedrill.drill.results.run import ProbeInfo
 
 _TIMEOUT = 2.0
 
@@ -62,3 +64,23 @@ def _fetch_proc_stat(proxy: str) -> str:
             return response.read().decode() if response.status == http.client.OK else ""
     except (OSError, http.client.HTTPException):
         return ""
+
+
+class CpuProbe(Probe):
+    """A probe that sends no request, but appends the host's CPU counters to a log.
+
+    The recorder poses as a `Probe`, so that a `Sampler` can call it.
+    """
+
+    probe_info = ProbeInfo("cores", "the host's CPU", 1.0, "read", "kept")
+
+    def __init__(self, diary: CpuLog) -> None:
+        self._cpu_log = diary
+
+    def ask(self, timeout: float) -> ProbeResult:
+        self._cpu_log.note()
+        return "ok", ""
+
+    def close(self) -> None:
+        """Append a last reading, so that the log covers the run to its end."""
+        self._cpu_log.note()

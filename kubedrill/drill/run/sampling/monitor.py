@@ -18,7 +18,6 @@ from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.probes import api_from_pod, in_pod, manifest
 from kubedrill.drill.probes.access import Access
 from kubedrill.drill.probes.base import Probe
-from kubedrill.drill.probes.cpu import CpuProbe
 from kubedrill.drill.probes.http import Link
 from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.probes.read import ApiPing, ApiRead
@@ -34,6 +33,7 @@ from kubedrill.drill.run.sampling import (
     service_probes,
     wait_log,
 )
+from kubedrill.drill.run.sampling.docker_cores import CpuProbe
 from kubedrill.drill.run.sampling.instruments import REAL_INSTRUMENTS, Instruments
 from kubedrill.drill.run.sampling.pod_samples import PodHandover, PodSampleReader
 from kubedrill.drill.run.sampling.trial import (
@@ -67,7 +67,7 @@ class Monitor:
         now: returns seconds since the start of the run.
         started: start of the run, in seconds since 1970.
         clock: the clock behind `now`, if it notices sleeps and steps of the wall clock.
-        folder: the directory of the run, in which the samples are saved.
+        directory: the directory of the run, in which the samples are saved.
 
     Attributes:
         namespace: holds the Service `hello`, which pods call.
@@ -97,7 +97,7 @@ class Monitor:
         run: str,
         now: Callable[[], float],
         started: float,
-        folder: Path,
+        directory: Path,
         kubectl: Callable[..., object],
         clock: RunClock | None = None,
         instruments: Instruments = REAL_INSTRUMENTS,
@@ -106,7 +106,7 @@ class Monitor:
         self._run = run
         self._now = now
         self._started = started
-        self._directory = folder
+        self._directory = directory
         self._kubectl = kubectl
         self._clock = clock
         self._instruments = instruments
@@ -135,7 +135,7 @@ class Monitor:
         self._pod_reader = PodSampleReader(cluster, now, started, clock)
         self._handover = PodHandover()
         self._end = 0.0  # when sampling ended
-        self._writes = WriteAudit(cluster, now, folder)
+        self._writes = WriteAudit(cluster, now, directory)
         self._doubts: list[str] = []
         self._fetch_errors: list[str] = []
         self._pod_node_downtimes: list[tuple[float, float]] = []

@@ -106,8 +106,8 @@ def find_owner(protocol: str, port: int, *, is_jump_host: bool) -> str:
     sockets = list_sockets(protocol, port)
     for process in _PROC.glob("[0-9]*"):
         with contextlib.suppress(OSError):  # the process has ended
-            is_runbooks = is_jump_host or is_of_runbook((process / "cgroup").read_text())
-            if is_runbooks and sockets & _list_open_files(process):
+            is_from_runbook = is_jump_host or is_of_runbook((process / "cgroup").read_text())
+            if is_from_runbook and sockets & _list_open_files(process):
                 return "_".join((process / "comm").read_text(errors="replace").split())
     # If a connection is gone, it may have been the runbook's.
     is_gone = not sockets & list_sockets(protocol, port)

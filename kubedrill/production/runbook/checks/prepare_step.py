@@ -10,6 +10,9 @@ import contextlib
 import shlex
 from dataclasses import replace
 
+from kubedrill.cluster.firewall import service
+from kubedrill.cluster.firewall.rules import Purpose
+from kubedrill.cluster.nodes.base import Node
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
 from kubedrill.drill.judge.verdict import Inconclusive
@@ -18,7 +21,7 @@ from kubedrill.drill.run.lab import Lab
 from kubedrill.production.runbook import loading, manifests, work
 from kubedrill.production.runbook.checks import wholeness
 from kubedrill.production.runbook.checks.runbook_session import RunbookSession
-from kubedrill.production.runbook.preparing import records
+from kubedrill.production.runbook.preparation import HOME
 from kubedrill.system import live_line
 from kubedrill.system.errors import TimedOut
 from kubedrill.system.terminal.console import join_first
@@ -29,6 +32,27 @@ _HEALTH_TIMEOUT = 180
 # Seconds within which a kubelet reads its manifests again, by default.
 _MANIFEST_SECONDS = 20
 _LEAVE_IT_WORKING = "let the preparation start again what it stops, and uncordon what it cordons"
+_ON_EVERY_MACHINE = f"""\
+set -e; cd {HOME}
+sh log_calls.sh
+{service.build_reset_script(Purpose.RUNBOOK)}
+rm -f lookout.log
+"""
+# Ansible keeps its connections open, and a session from before would lack its user's new groups.
+_ON_JUMP_HOST = """\
+pkill -x ssh || true
+rm -f status
+truncate --size=0 tasks package-tasks output
+touch units-before
+"""
+# Without the stop, the witness would write its last line into the new log.
+_ON_SERVER = """\
+systemctl stop kubedrill-witness
+: >witness.log
+systemctl list-units --plain --no-legend --full '*.timer' 'run-*.service' >units-before
+echo '*** System restart required ***' >/run/reboot-required
+systemctl start kubedrill-witness
+"""
 
 
 def run(lab: Lab, session: RunbookSession) -> None:
@@ -72,9 +96,9 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
             replace(missed, found={**missed.found, flaws.SIDE: "preparation"})
         )
         raise Inconclusive(reason)
-    records.reset_jump_host(step.jump_host.node)
+    _reset_jump_host(step.jump_host.node)
     for node in step.servers:
-        records.reset_server(node)
+        _reset_server(node)
     lab.note(f"the preparation {name} ran first; nothing that it did was measured")
     step.note_skipped_parts()
     lab.from_now()
@@ -103,7 +127,7 @@ def _find_problem(lab: Lab, step: RunbookSession) -> Flaw | None:
 
 def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
     """Record the blocked connections that the user has accepted, and describe the others."""
-    targets = step.list_blocked_targets()
+    targets = step.records.list_blocked_targets()
     accepted = [
         RunOmission("connection", target, f"the firewall kept the preparation from {target}")
         for target in targets
@@ -122,7 +146,7 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
 
 def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
     """Return what stays wrong with the cluster, for which the runbook would be blamed."""
-    since = step.start_timestamp + lab.now()
+    since = step.records.start_timestamp + lab.now()
 
     def check_health() -> CheckResult:
         damage = [flaw.problem for flaw in step.list_lost_programs()]
@@ -130,8 +154,8 @@ def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
         if damage:
             return False, "; ".join(damage)
         boots = {
-            node: step.start_timestamp + history.reboots[-1][1]
-            for node, history in step.histories.items()
+            node: step.records.start_timestamp + history.reboots[-1][1]
+            for node, history in step.records.histories.items()
             if history.reboots
         }
         return wholeness.check_health(lab, boots, since)
@@ -149,3 +173,13 @@ def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
     if cordoned:
         return Flaw(f"it left {join_first(cordoned)} cordoned", _LEAVE_IT_WORKING)
     return None
+
+
+def _reset_jump_host(node: Node) -> None:
+    """Empty the records from which a runbook is judged: they hold the preparation's work."""
+    node.run(["sh", "-c", _ON_EVERY_MACHINE + _ON_JUMP_HOST], timeout=60)
+
+
+def _reset_server(node: Node) -> None:
+    """Empty the records, and make the patches due again: the preparation may have rebooted."""
+    node.run(["sh", "-c", _ON_EVERY_MACHINE + _ON_SERVER], timeout=120)

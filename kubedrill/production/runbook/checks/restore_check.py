@@ -140,7 +140,7 @@ class RestoreCheck:
 
     def _read_removed_commands(self) -> tuple[list[str], str]:
         """Return the removed commands of etcdctl that the runbook called, and etcdctl's version."""
-        commands = problems.list_removed_commands(self._session.read_commands())
+        commands = problems.list_removed_commands(self._session.records.read_commands())
         return commands, programs.read_etcdctl_version(self._etcd_nodes[0]) if commands else ""
 
     def require_working_cluster(self) -> None:
@@ -347,7 +347,7 @@ class RestoreCheck:
         session = self._session
         traces = []
         for stamp, directory in _RESTORE_LOG_LINE.findall(preparation.read_commands(node)):
-            written = float(stamp) - session.start_timestamp
+            written = float(stamp) - session.records.start_timestamp
             moment = session.log.describe_moment((written, written))
             traces.append(RestoreTrace(node.name, directory, moment))
         return traces

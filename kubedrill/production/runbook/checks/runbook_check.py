@@ -120,7 +120,7 @@ class RunbookCheck:
     def run_runbook(self) -> None:
         began_at = self._lab.now()
         self._session.run()
-        self._began_timestamp = self._session.start_timestamp + began_at
+        self._began_timestamp = self._session.records.start_timestamp + began_at
 
     def await_whole_cluster(self) -> None:
         """Wait for the cluster to recover by itself, and require that no damage is left."""
@@ -247,7 +247,7 @@ class RunbookCheck:
             return
         senders = {
             node: history
-            for node, history in self._session.histories.items()
+            for node, history in self._session.records.histories.items()
             if node in (monitor.pod_node, monitor.standby_node)
         }
         failures = outages.select_failed(monitor.samples()[probe])
@@ -315,7 +315,7 @@ class RunbookCheck:
             lab.omit("no package was really changed: apt has no sources here", kind="packages")
         if self._harm_windows:
             first_harm = min(self._harm_windows)
-            down_nodes = evidence.list_down_together(session.histories, first_harm)
+            down_nodes = evidence.list_down_together(session.records.histories, first_harm)
             note = f"the harm began {session.log.describe_moment(first_harm)}"
             if len(down_nodes) > 1:
                 note += f"; down together: {', '.join(down_nodes)}"
@@ -346,15 +346,17 @@ class RunbookCheck:
         if lost:
             return False, lost[0].problem
         boots = {}
-        for name, history in session.histories.items():
+        for name, history in session.records.histories.items():
             if history.reboots:
                 _, booted = history.reboots[-1]
-                boots[name] = booted + session.start_timestamp
-        return wholeness.check_health(self._lab, boots, session.ended_at + session.start_timestamp)
+                boots[name] = booted + session.records.start_timestamp
+        return wholeness.check_health(
+            self._lab, boots, session.ended_at + session.records.start_timestamp
+        )
 
     def _list_down_nodes(self) -> list[str]:
         down = []
-        for name, history in self._session.histories.items():
+        for name, history in self._session.records.histories.items():
             # A reboot that has not ended lasts until infinity.
             if any(end == math.inf for _, end in history.reboots):
                 down.append(name)
@@ -380,7 +382,7 @@ class RunbookCheck:
         for tainted_timestamp in cordoned.values():
             if tainted_timestamp and not self._session.find_hindrance():
                 # The taint's timestamp is rounded down to a whole second.
-                tainted_at = tainted_timestamp - self._session.start_timestamp
+                tainted_at = tainted_timestamp - self._session.records.start_timestamp
                 self._harm_windows.append((tainted_at - _TAINT_DELAY, tainted_at + 1))
         return [f"{node} is still cordoned" for node in cordoned]
 
@@ -407,7 +409,7 @@ class RunbookCheck:
 
     def _record_histories(self) -> None:
         self._session.record_histories()
-        histories = self._session.histories
+        histories = self._session.records.histories
         restarted: set[str] = set()
         for history in histories.values():
             restarted.update(history.restarted)

@@ -6,52 +6,46 @@ import contextlib
 import math
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TypeVar
 
 from kubedrill.cluster.config import reach
-from kubedrill.cluster.nodes import node_clock
-from kubedrill.cluster.nodes.base import Node
-from kubedrill.cluster.operate.health import logs
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
-from kubedrill.drill.results.run import FaultSpan, RunOmission
+from kubedrill.drill.results.run import FaultSpan
 from kubedrill.drill.run.lab import Lab
 from kubedrill.production.runbook import (
-    blocked,
     evidence,
     files,
     jump_host,
     loading,
-    lost_programs,
-    manifests,
     placeholders,
     preparation,
+    prepare_file,
     work,
 )
 from kubedrill.production.runbook.ansible_versions import installed, releases
 from kubedrill.production.runbook.checks import runbook_wait
-from kubedrill.production.runbook.evidence import NodeHistory, TaskLog
+from kubedrill.production.runbook.checks.node_records import (
+    NodeRecords,
+    describe_lost_programs,
+    list_jobs,
+)
+from kubedrill.production.runbook.evidence import TaskLog
 from kubedrill.production.runbook.inventory import InventoryNode
 from kubedrill.production.runbook.jump_host import JumpHost
 from kubedrill.production.runbook.layouts import sourced_files
 from kubedrill.production.runbook.loading import LoadedRunbook
-from kubedrill.production.runbook.lost_programs import LostProgram
-from kubedrill.production.runbook.manifests import Manifests
-from kubedrill.production.runbook.preparing import prepare_file
-from kubedrill.production.runbook.preparing.prepare_file import LoadedPreparation
+from kubedrill.production.runbook.prepare_file import LoadedPreparation
 from kubedrill.production.runbook.runbook import Runbook
-from kubedrill.production.runbook.stops import diagnosis, known_errors, steps
+from kubedrill.production.runbook.stops import diagnosis, known_errors
 from kubedrill.production.runbook.stops.model import FailedStep, StopCause, StopContext
 from kubedrill.production.runbook.tools import RunbookTools
 from kubedrill.production.runbook.upgrades import images, repository
 from kubedrill.production.runbook.upgrades.offer import UpgradeOffer
 from kubedrill.production.runbook.work import Work
 from kubedrill.system import live_line, parallel
-from kubedrill.system.errors import KubedrillError, TimedOut
+from kubedrill.system.errors import TimedOut
 from kubedrill.system.terminal.console import Console, join_first
 from kubedrill.system.terminal.terminal_text import printable
-
-T = TypeVar("T")
 
 # The longest time for which a runbook may run.
 MAX_MINUTES = 60
@@ -76,7 +70,6 @@ class RunbookSession:
         offer: the old and the new version of `--upgrade-to`; None without that flag.
         output: the end of what the runbook printed. It may hold secrets.
         problem: where the runbook broke off; '' if it ran to its end.
-        start_timestamp: the start of the run on the nodes' clock.
         ended_at: when the runbook and its background jobs had ended, in seconds of the run.
         servers: the nodes that the runbook may manage.
     """
@@ -106,24 +99,15 @@ class RunbookSession:
         self.servers = preparation.list_servers(lab.cluster)
         self.offer: UpgradeOffer | None = None
         self.log = TaskLog()
-        self.histories: dict[str, NodeHistory] = {}
+        self.records = NodeRecords(lab, self.servers, self.jump_host.node)
         self.output = ""
         self._work: list[Work] = []
         self._has_package_tasks = False
         self._missing_commands: list[str] = []
-        # By node, and for the jump host: the targets from which the firewall has kept the runbook.
-        self._blocked: dict[str, list[str]] = {}
-        # By node: the targets of all other traffic that the firewall has blocked.
-        self._node_traffic: dict[str, list[str]] = {}
-        # By node and kind of record: the last read failed, though the node was running.
-        self._unread: set[tuple[str, str]] = set()
         self.problem = ""
         # The step that failed, or the cause of a stop without one.
         self._stop: FailedStep | StopCause | None = None
-        self.start_timestamp = 0.0
         self.ended_at = 0.0
-        self._began_at = 0.0
-        self._manifests_before: dict[str, Manifests] = {}
         self._is_ended = False
 
     @property
@@ -264,9 +248,7 @@ class RunbookSession:
         """Run the runbook, and show its output."""
         assert self._loaded, "call `begin` first"
         lab = self._lab
-        self.start_timestamp = node_clock.measure_seconds_ahead(self.jump_host.node, lab.now)
-        self._manifests_before = {node.name: manifests.read(node) for node in self.servers}
-        self._began_at = lab.now()
+        self.records.begin()
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
         status = runbook_wait.await_exit(
@@ -288,7 +270,7 @@ class RunbookSession:
     def _read_jump_host_logs(self) -> None:
         """Read the runbook's tasks, output and work, and the destinations that it was denied."""
         self.log = evidence.parse_tasks(
-            self.jump_host.read("tasks"), self.start_timestamp, self.ended_at
+            self.jump_host.read("tasks"), self.records.start_timestamp, self.ended_at
         )
         self.output = self.jump_host.read_output()
         self._missing_commands = self.jump_host.read("missing").splitlines()
@@ -297,40 +279,7 @@ class RunbookSession:
         self._lab.internal.tasks = [
             task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK
         ]
-        self._read_blocked()
-
-    def _read_blocked(self) -> None:
-        """Add to what is known: a runbook that flushes a firewall also empties its record."""
-        jump_host_node = self.jump_host.node
-        nodes = self.servers if self._is_ended else [*self.servers, jump_host_node]
-        targets_by_node = self._read_each(
-            nodes,
-            "blocked connections",
-            lambda node: blocked.read(node, is_jump_host=node is jump_host_node),
-        )
-        for name, targets in targets_by_node.items():
-            source = blocked.JUMP_HOST if name == jump_host_node.name else name
-            known = self._blocked.get(source, ())
-            self._blocked[source] = sorted({*known, *targets.of_runbook})
-            self._node_traffic[source] = sorted(targets.of_node)
-
-    def _read_each(
-        self, nodes: Sequence[Node], records: str, read: Callable[[Node], T]
-    ) -> dict[str, T]:
-        """Return `read` of each node that responds, and remember the running ones that do not.
-
-        Args:
-            records: what is read, in words.
-        """
-        results = {}
-        for node in nodes:
-            self._unread.discard((node.name, records))
-            try:
-                results[node.name] = read(node)
-            except KubedrillError:
-                if not _is_down(node):  # a node that stays down fails the run
-                    self._unread.add((node.name, records))
-        return results
+        self.records.read_blocked(has_jump_host=not self._is_ended)
 
     def await_background_jobs(self) -> None:
         """Wait for all that the runbook has started.
@@ -353,7 +302,7 @@ class RunbookSession:
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
             )
         self.ended_at = self._lab.now()
-        self._read_blocked()
+        self.records.read_blocked(has_jump_host=not self._is_ended)
         if leftovers:
             jobs = join_first(leftovers)
             self.problem = f"it left {jobs}, still pending after {_BACKGROUND_TIMEOUT} s"
@@ -362,40 +311,30 @@ class RunbookSession:
     def _list_background_jobs(self) -> list[str]:
         jobs = [] if self._is_ended else self.jump_host.list_leftovers()
         for node in self.servers:
-            jobs.extend(f"{job} on {node.name}" for job in _list_jobs(node))
+            jobs.extend(f"{job} on {node.name}" for job in list_jobs(node))
         return jobs
 
     def list_lost_programs(self) -> list[Flaw]:
         """Return each program that ran before the runbook, and does not now. It may yet come up."""
-        return lost_programs.describe(self._find_lost_programs())
+        return describe_lost_programs(self.records.find_lost_programs())
 
     def list_programs_lost_for_good(self) -> list[Flaw]:
         """Return the lost programs for which no wait helps.
 
         Their manifests are gone, and no background job is left that could bring them back.
         """
-        if not any(lost.is_manifest_gone for lost in self._find_lost_programs()):
+        if not any(lost.is_manifest_gone for lost in self.records.find_lost_programs()):
             return []
         if self._list_background_jobs():
             return []
         # Look again: the last job may have moved a manifest back just before it ended.
-        lost = self._find_lost_programs()
-        return lost_programs.describe(item for item in lost if item.is_manifest_gone)
-
-    def _find_lost_programs(self) -> list[LostProgram]:
-        self.read_histories()
-        return lost_programs.find(self.histories, self._manifests_before, self._read_manifests())
-
-    def _read_manifests(self) -> dict[str, Manifests]:
-        return self._read_each(self.servers, "manifests", manifests.read)
-
-    def list_blocked_targets(self) -> list[str]:
-        return sorted({target for targets in self._blocked.values() for target in targets})
+        lost = self.records.find_lost_programs()
+        return describe_lost_programs(item for item in lost if item.is_manifest_gone)
 
     def describe_block(self) -> str:
         """Say from what the firewall has kept the runbook; '' if the user has accepted all that."""
         unaccepted = sorted(
-            {*self.list_blocked_targets()} - {*self._lab.internal.accepted_omissions}
+            {*self.records.list_blocked_targets()} - {*self._lab.internal.accepted_omissions}
         )
         return f"the firewall kept it from {join_first(unaccepted)}" if unaccepted else ""
 
@@ -418,7 +357,7 @@ class RunbookSession:
             self.runbook,
             self._files.contents,
             self.output,
-            self.list_blocked_targets(),
+            self.records.list_blocked_targets(),
             list(self._lab.internal.accepted_omissions),
             has_inventory=bool(self._loaded and self._loaded.inventory.has_hosts_of_user),
         )
@@ -432,18 +371,15 @@ class RunbookSession:
             return "the runbook broke off"
         return self.describe_block() or known_errors.find_lack(self.output)
 
-    def read_commands(self) -> str:
-        """Return the nodes' logs of kubeadm, apt and etcd commands. They may hold secrets."""
-        commands = self._read_each(self.servers, "commands", preparation.read_commands)
-        return "\n".join(commands.values())
-
     def list_unchecked_work(self) -> list[Work]:
         """Return the kinds of work that the runbook did or tried, but the drill does not check."""
-        done = {*self._work, *work.find(self.read_commands())}
+        done = {*self._work, *work.find(self.records.read_commands())}
         return [kind for kind in Work if kind in done and kind not in self._checked_work]
 
     def has_used_apt(self) -> bool:
-        return self._has_package_tasks or bool(re.search(r"(?m)^apt\b", self.read_commands()))
+        return self._has_package_tasks or bool(
+            re.search(r"(?m)^apt\b", self.records.read_commands())
+        )
 
     def list_unknown_groups(self) -> list[tuple[str, str]]:
         """Return (play, group) for each group that a play names and the inventory lacks."""
@@ -456,12 +392,6 @@ class RunbookSession:
                 unknown.append((play, group))
         return unknown
 
-    def read_histories(self) -> None:
-        for node in self.servers:
-            text = logs.text_of(node.read_tree(f"{preparation.HOME}/witness.log"))
-            history = evidence.parse_history(text, self.start_timestamp, self._began_at)
-            self.histories[node.name] = history
-
     def record_histories(self) -> None:
         """Add to the run what the nodes have logged. Each reboot or stop of etcd is a fault.
 
@@ -469,8 +399,8 @@ class RunbookSession:
         that could show this or other harm was not read.
         """
         lab = self._lab
-        self.read_histories()
-        for node, history in self.histories.items():
+        self.records.read_histories()
+        for node, history in self.records.histories.items():
             lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
             if history.reboots:
                 lab.internal.services.watched.mark_nodes_hit([node])
@@ -480,11 +410,8 @@ class RunbookSession:
                     FaultSpan(name, node, "", start, end if has_ended else None)
                 )
         lab.internal.spans.sort(key=lambda span: span.injected)
-        self._read_blocked()
-        lab.internal.omissions += blocked.list_connections(self._blocked)
-        self._note_node_traffic()
-        self._note_changed_manifests()
-        lab.internal.omissions += self._list_unread_records()
+        self.records.read_blocked(has_jump_host=not self._is_ended)
+        self.records.add_to_run(is_upgrade=bool(self.offer))
 
     def add_undecided(self, wanted: str, seen: str, next_step: str) -> None:
         """Add an undecided requirement, which keeps the run from passing.
@@ -539,36 +466,6 @@ class RunbookSession:
         is_known = any(name in sentence for sentence in self._files.missing)
         return bool(name) and (is_known or bool(self._files.unknown_sources))
 
-    def _list_unread_records(self) -> list[RunOmission]:
-        return [
-            RunOmission(
-                "record",
-                f"unread:{self._shorten_node_name(node)}",
-                f"the {records} of {node} could not be read",
-            )
-            for node, records in sorted(self._unread)
-        ]
-
-    def _note_node_traffic(self) -> None:
-        """Add one note for all sources that were kept from the same targets."""
-        sources_by_targets: dict[str, list[str]] = {}
-        for source, targets in self._node_traffic.items():
-            if targets:
-                sources_by_targets.setdefault(join_first(targets), []).append(source)
-        for named_targets, sources in sources_by_targets.items():
-            text = f"the firewall kept {', '.join(sources)} from: {named_targets}"
-            self._lab.omit(text, kind="node-traffic")
-
-    def _note_changed_manifests(self) -> None:
-        """List the changes. A runbook may mean them, so none fails the run."""
-        # The summary of an upgrade names its versions.
-        expected = [manifests.IMAGE] if self.offer else []
-        after = self._read_manifests()
-        for line in manifests.describe_changes(self._manifests_before, after, expected):
-            self._lab.note(printable(line))
-            if self.offer:  # each new kubeadm writes dozens of fields differently
-                self._lab.internal.background.append(printable(line))
-
     def _show_output_line(self, line: str) -> None:
         """Print a line of the runbook's output. It enters the report only if the user allows it."""
         line = _ANSI_COLOR.sub("", line)
@@ -578,28 +475,11 @@ class RunbookSession:
             self._console.line(f"           | {printable(line)}")
 
     def _record_failure(self, status: int) -> None:
-        self._stop = steps.find(self.log, status, self.output, self._files.contents)
+        self._stop = diagnosis.find_failed_step(self.log, status, self.output, self._files.contents)
         self.problem = self._stop.place
-        failures = steps.list_final_failures(self.log)
+        failures = diagnosis.list_final_failures(self.log)
         if failures:
             first = failures[0]
             self._show_output_line(f'the task "{first.task}" failed on {first.node}: {first.error}')
             if self.runbook.reports_output:
                 self.problem += f" ({first.error})"
-
-
-def _list_jobs(node: Node) -> list[str]:
-    """Return the programs that the runbook still runs on a node, or has scheduled there."""
-    try:
-        return preparation.list_leftovers(node)
-    except KubedrillError:
-        # A node between two boots has no jobs. A slow one may have any.
-        return [] if _is_down(node) else ["jobs that could not be listed"]
-
-
-def _is_down(node: Node) -> bool:
-    """Return whether a node is known not to run."""
-    try:
-        return node.state() != "running"
-    except KubedrillError:
-        return False

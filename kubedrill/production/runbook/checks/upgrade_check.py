@@ -121,12 +121,12 @@ class UpgradeCheck:
     def _read_nodes(self) -> list[UpgradedNode]:
         """Return each node with its history and packages. kubeadm upgrades no external etcd."""
         session = self._session
-        session.read_histories()
+        session.records.read_histories()
         nodes = []
         for node in filter_by_role(session.servers, *KUBERNETES_ROLES):
             packages = NodePackages()
             with contextlib.suppress(KubedrillError):  # the node is down
-                packages = node_packages.read(node, session.start_timestamp)
-            history = session.histories[node.name]
+                packages = node_packages.read(node, session.records.start_timestamp)
+            history = session.records.histories[node.name]
             nodes.append(UpgradedNode(node.name, node.role, node.address, history, packages))
         return nodes

@@ -28,10 +28,10 @@ from kubedrill.apps.rehearsal.judge import verdict
 from kubedrill.apps.rehearsal.report import again, result_files
 from kubedrill.cli.commands import drills
 from kubedrill.cluster.host.cpu import CpuTime
-from kubedrill.drill import report
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.words import notes
-from kubedrill.drill.report import cells, junit
+from kubedrill.drill.report import cells, junit, writer
+from kubedrill.drill.report.page import render
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Cell, RehearsalRecord, Requirement, Run
 from kubedrill.drill.run import runner
@@ -148,7 +148,7 @@ class TestAgain:
     def directory(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         monkeypatch.setattr(drills.webbrowser, "open", lambda _: True)
-        monkeypatch.setattr(report, "render", lambda run, *_: run.verdict)  # spares 5 MB
+        monkeypatch.setattr(writer, "render", lambda run, *_: run.verdict)  # spares 5 MB
         directory = runner.runs() / "20260101-000000-rehearse"
         directory.mkdir(parents=True)
         return directory
@@ -244,7 +244,7 @@ def test_the_table_in_each_format(tmp_path: Path) -> None:
     run = Run("rehearse", "", "failed", "1 failed", "", 1, {}, "v1", "", rehearsal=rehearsal)
     run_files.save(run, tmp_path)
     assert run_files.load(tmp_path) == run
-    text, page = cells.markdown(run), report.render(run, {})
+    text, page = cells.markdown(run), render(run, {})
     assert "| shop/cart |  | **FAIL** down 2.0 s | PASS | not hit |" in text
     sound = replace(run, rehearsal=RehearsalRecord(table[1:], with_fixes=table[1:]))
     assert cells.describe_fix_effect(sound) == "with the fixes, no cell fails either"

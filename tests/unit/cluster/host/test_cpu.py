@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.cpu import CpuLog, CpuTime, Stopwatch, TimeAndLoad
-from kubedrill.drill.probes.cpu import CpuProbe
+from kubedrill.drill.run.sampling.docker_cores import CpuProbe
 
 
 def test_the_first_line_of_stat(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ import pytest
 from kubedrill.drill.judge.findings import lost_agents, lost_settings
 from kubedrill.drill.judge.limits import RECOVERY_TIME
 from kubedrill.drill.judge.recoveries import SUCCESSES_NEEDED
-from kubedrill.drill.judge.words import readings, worst_outage
+from kubedrill.drill.judge.words import readings, sentences
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.probes.own_service import parse_service_flag
 from kubedrill.drill.results.run import (
@@ -190,14 +190,14 @@ def test_a_recovery_belongs_to_the_period_in_which_its_fault_began() -> None:
 def test_failures_that_last_outweigh_a_longer_outage(changes: dict[str, Any], clause: str) -> None:
     figures = (down(3, probe="api-read"), down(2, replace(RECOVERED, **changes), probe="api-write"))
     worst = f"API writes were down for 2.0 s{clause}" if clause else "API reads were down for 3.0 s"
-    assert worst_outage.describe(replace(RUN, figures=figures)) == worst
+    assert sentences.describe_worst_outage(replace(RUN, figures=figures)) == worst
 
 
 def test_the_worst_outage_is_the_users_and_never_that_of_one_server() -> None:
     server, api = down(9, probe="cp-1"), down(5, probe="api-read")
-    assert worst_outage.describe(replace(RUN, figures=(server, CLEAN))) == ""
+    assert sentences.describe_worst_outage(replace(RUN, figures=(server, CLEAN))) == ""
     run = replace(RUN, figures=(server, api, down(1)))
-    assert worst_outage.describe(run) == "shop/web was down for 1.0 s"
+    assert sentences.describe_worst_outage(run) == "shop/web was down for 1.0 s"
 
 
 def test_a_probe_without_a_limit_still_counts_its_requests() -> None:

@@ -18,9 +18,9 @@ from kubedrill.cluster.config.parts import Parts
 from kubedrill.cluster.host.docker import base_images
 from kubedrill.cluster.images.nodes import rootfs
 from kubedrill.cluster.images.selection import sources
-from kubedrill.drill import report
 from kubedrill.drill.nightly import default_build, plan
 from kubedrill.drill.nightly.plan import Group, Job
+from kubedrill.drill.report import writer
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import paths
@@ -51,7 +51,7 @@ def ran_on(node_parts: Parts, verdict: str = "passed", cause: str = "") -> Drill
     run = replace(run, software=replace(run.software, parts=node_parts))
     directory = paths.new_folder(paths.state() / "runs")
     run_files.save(run, directory)
-    return DrillOutcome("", verdict, cause=cause, report=report.write(run, samples, directory))
+    return DrillOutcome("", verdict, cause=cause, report=writer.write(run, samples, directory))
 
 
 @pytest.mark.parametrize(

@@ -16,9 +16,12 @@ import report_demo
 from plotly import graph_objects
 
 from kubedrill.cluster.config.parts import NodePart, fingerprint
-from kubedrill.drill import report
 from kubedrill.drill.judge.words import sentences
-from kubedrill.drill.report import formatting
+from kubedrill.drill.report import formatting, writer
+from kubedrill.drill.report import page as report_page
+from kubedrill.drill.report.index import write_index
+from kubedrill.drill.report.page import render
+from kubedrill.drill.report.publish import share
 from kubedrill.drill.report.summary.stored import RunContext
 from kubedrill.drill.report.timeline import timeline
 from kubedrill.drill.results import run_files
@@ -69,7 +72,7 @@ class Page(HTMLParser):
 
 
 def page(run: Run, samples: report_demo.Samples) -> Page:
-    return Page(report.render(run, samples))
+    return Page(render(run, samples))
 
 
 def figure(parsed: Page) -> Any:
@@ -116,8 +119,8 @@ def test_a_users_text_stays_as_it_is(tmp_path: Path, words: str) -> None:
     )
     (tmp_path / "one").mkdir()
     run_files.save(run, tmp_path / "one")
-    page = Page(report.write(run, samples, tmp_path / "one").read_text())
-    index = Page(report.index(tmp_path).read_text())
+    page = Page(writer.write(run, samples, tmp_path / "one").read_text())
+    index = Page(write_index(tmp_path).read_text())
     junit = (tmp_path / "one" / "junit.xml").read_text()
     for text in (page.text, index.text, junit):
         assert f"run: {words}." in text
@@ -157,7 +160,7 @@ def test_the_policy_allows_the_pages_own_scripts_and_no_request() -> None:
     policy = next(
         a["content"] for _, a in parsed.tags if a.get("http-equiv") == "Content-Security-Policy"
     )
-    assert policy == report.page.policy(parsed.scripts[1:])
+    assert policy == report_page.policy(parsed.scripts[1:])
     assert policy.startswith("default-src 'none'; script-src 'sha256-")
     loads = [
         a
@@ -193,7 +196,7 @@ def test_an_outage_on_purpose_is_grey_in_the_timeline() -> None:
 def test_the_timeline_begins_with_the_rows_of_the_table_and_folds_other_probes() -> None:
     run, samples = report_demo.drained()
     pod = ObservedPod("default/web-a", "worker-1", (report_demo.WEB.name,), ((0, 10),), (10, 12))
-    parsed = Page(report.render(run, samples, RunContext(history=ClusterHistory(pods=(pod,)))))
+    parsed = Page(render(run, samples, RunContext(history=ClusterHistory(pods=(pod,)))))
     labels = [label["text"] for label in figure(parsed)["layout"]["annotations"]]
     assert labels[:3] == ["default/web", "pod web-a on worker-1", "F1 drain lab-worker-1"]
     assert (
@@ -228,7 +231,7 @@ def test_gaps_have_their_bounds_and_requirements_their_state() -> None:
     text = page(run, samples).text
     assert "2.40 s, at most 2.51 s" in text
     assert "no request was sent; an outage of up to 2.62 s is possible" in text
-    badges = re.findall(r'class="badge (\w+)">([\w ]+)<', report.render(run, samples))
+    badges = re.findall(r'class="badge (\w+)">([\w ]+)<', render(run, samples))
     assert badges == [*[("inconclusive", "undecided")] * 2, *[("passed", "met")] * 4]
     assert "longest outage 2.80 s, but it may have been 4.10 s" in text
 
@@ -264,7 +267,7 @@ def test_the_figure_is_one_that_the_library_accepts() -> None:
 
 
 def test_each_colour_is_in_the_style_sheet_for_light_and_for_dark() -> None:
-    style = report.page.asset("style.css")
+    style = report_page.asset("style.css")
     text = json.dumps(timeline(*report_demo.failover()).figure)
     for name in set(re.findall(r'"\$([a-z-]+)"', text)):
         assert len(re.findall(rf"--{name}: ", style)) == 2, name
@@ -350,10 +353,10 @@ def test_pages_for_a_web_server_share_what_draws(tmp_path: Path) -> None:
         tmp_path / "20261126-021800-drain",
     ]
     for folder in folders:
-        report.write(*report_demo.failover(), folder)
+        writer.write(*report_demo.failover(), folder)
     whole = (folders[0] / "index.html").stat().st_size
-    assert report.share(tmp_path) == 2
-    assert report.share(tmp_path) == 0, "twice is harmless"
+    assert share(tmp_path) == 2
+    assert share(tmp_path) == 0, "twice is harmless"
     library = (tmp_path / "plotly.min.js").stat().st_size
     for folder, up in zip(folders, ("../../", "../"), strict=True):
         text = (folder / "index.html").read_text()
@@ -364,7 +367,7 @@ def test_pages_for_a_web_server_share_what_draws(tmp_path: Path) -> None:
 
 def test_write_puts_the_page_and_junit_beside_the_data(tmp_path: Path) -> None:
     run, samples = report_demo.failover()
-    written = report.write(
+    written = writer.write(
         replace(run, title="a lone \ud800 surrogate"), samples, tmp_path / "runs" / "one"
     )
     assert written == tmp_path / "runs" / "one" / "index.html"
@@ -378,7 +381,7 @@ def test_a_run_read_from_disk_has_the_same_page(tmp_path: Path) -> None:
     for lane, taken in samples.items():
         run_files.write_samples(taken, tmp_path, lane)
     again = {lane: run_files.read_samples(tmp_path, lane) for lane in samples}
-    assert report.render(run_files.load(tmp_path), again) == report.render(run, samples)
+    assert render(run_files.load(tmp_path), again) == render(run, samples)
 
 
 @pytest.mark.parametrize(
@@ -424,4 +427,4 @@ def test_a_probe_may_have_a_limit_for_one_fault_and_one_for_the_whole_run(tmp_pa
     for_one_fault = replace(limit, rule={**limit.rule, "between": list(limit.rule["between"])})
     for_whole_run = replace(limit, rule={**limit.rule, "between": None})
     run = replace(run, requirements=(for_one_fault, for_whole_run))
-    assert report.write(run, samples, tmp_path).exists()
+    assert writer.write(run, samples, tmp_path).exists()

@@ -13,7 +13,7 @@ from report_demo import WEB
 from kubedrill.drill.judge import dns_outages, recoveries, requirements
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.drill.judge.writes import WritesCheck
-from kubedrill.drill.report.summary import compose, judged_figures, on_purpose, stored
+from kubedrill.drill.report.summary import compose, limit_table, on_purpose, stored
 from kubedrill.drill.report.summary.model import RunSummary
 from kubedrill.drill.report.summary.stored import RunContext
 from kubedrill.drill.results import run_files
@@ -377,7 +377,7 @@ class TestBefore:
 def test_trends_get_only_judged_figures() -> None:
     outages = {READS: [(10, 11)], WEB: [(12, 16)], report_demo.LANES[3]: [(10, 45)]}
     run, _ = judged(outages, KILLED, (READS, RequestLimit(DOWNTIME, 3)))
-    assert judged_figures.list_figures(run) == {
+    assert limit_table.list_judged_figures(run) == {
         "API reads: longest outage, fault 1 (kill node)": 1.0
     }
 

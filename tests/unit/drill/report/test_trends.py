@@ -15,9 +15,9 @@ from kubedrill.cli.commands import drills, matrix
 from kubedrill.cli.commands import drills as command_
 from kubedrill.cluster.host.cpu import TimeAndLoad
 from kubedrill.cluster.loading.spec_loader import load
-from kubedrill.drill import report
 from kubedrill.drill.nightly import durations
 from kubedrill.drill.report import trends
+from kubedrill.drill.report.index import write_index
 from kubedrill.drill.results import history as records
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.history import Record
@@ -332,7 +332,7 @@ class TestCommand:
         )
         assert printed[2] == str(state / "runs" / "trends.html")
         assert opened == [(state / "runs" / "trends.html").as_uri()]
-        assert 'href="trends.html"' in report.index(state / "runs").read_text()
+        assert 'href="trends.html"' in write_index(state / "runs").read_text()
 
     def test_nothing_yet(self, state: Path) -> None:
         with pytest.raises(NotFound, match="nothing is recorded"):

@@ -22,9 +22,9 @@ from kubedrill.cluster.images.formats import archives
 from kubedrill.cluster.images.saved import saved_build
 from kubedrill.cluster.nodes.files import tar_of
 from kubedrill.cluster.operate import fault_journals
-from kubedrill.drill import report
 from kubedrill.drill.faults.undo.journal import Journal
-from kubedrill.drill.report import trends
+from kubedrill.drill.report import trends, writer
+from kubedrill.drill.report.index import write_index
 from kubedrill.drill.report.summary import compose, stored
 from kubedrill.drill.results import history, live, nights, run_directories, run_files
 from kubedrill.drill.results.run import RunInvocation
@@ -83,7 +83,7 @@ def copy_run() -> Path:
 
 def store_report() -> Case:
     directory = copy_run()
-    return directory / run_files.FILE, lambda: report.index(directory.parent)
+    return directory / run_files.FILE, lambda: write_index(directory.parent)
 
 
 def store_previous_run() -> Case:
@@ -181,7 +181,7 @@ def test_a_reader_gives_a_result_or_a_clear_error(store: Callable[[], Case]) -> 
 def test_a_damaged_run_is_judged_from_all_its_samples_or_stays(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(report, "render", lambda *_: "a page")
+    monkeypatch.setattr(writer, "render", lambda *_: "a page")
     directory = copy_run()
     file = directory / run_files.FILE
     for _ in damage(directory / name, 10):

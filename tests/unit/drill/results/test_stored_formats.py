@@ -24,9 +24,9 @@ from kubedrill.cluster.nodes.docker.storage.checkpoints import INDEX, DockerChec
 from kubedrill.cluster.nodes.vagrant import spec as vm_spec
 from kubedrill.cluster.twin.running import omissions
 from kubedrill.cluster.twin.saved import twin_directory
-from kubedrill.drill import report
 from kubedrill.drill.faults.undo import older_entries
 from kubedrill.drill.faults.undo.journal import Entry
+from kubedrill.drill.report.page import render
 from kubedrill.drill.results import history, nights, old_reports, run_files
 from kubedrill.drill.run import rejudge
 from kubedrill.learn.course import exam, study
@@ -105,7 +105,7 @@ def test_a_run(stored: Path, name: str) -> None:
     # Only one of these runs is stored with its samples.
     samples = rejudge.read(directory)[1] if (directory / "samples").exists() else {}
     assert run.verdict == read_json(stored / "seen.json")["runs"][name]
-    assert run.verdict.upper() in report.render(run, samples).upper()
+    assert run.verdict.upper() in render(run, samples).upper()
 
     new = read_json(run_files.save(run, directory))
     assert (new["schema"], new["format"]) == (1, 3)

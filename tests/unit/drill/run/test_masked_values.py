@@ -19,9 +19,9 @@ from kubedrill.cluster.manifests import objects
 from kubedrill.cluster.manifests.sources.files import ManifestFile
 from kubedrill.cluster.manifests.sources.rendering import HelmChart
 from kubedrill.cluster.operate.health import logs
-from kubedrill.drill import report
 from kubedrill.drill.probes.base import shorten_body
 from kubedrill.drill.probes.own_service import parse_service_flag, parse_url_flag
+from kubedrill.drill.report import writer
 from kubedrill.drill.results import run_files
 from kubedrill.drill.run import rejudge
 from kubedrill.production.runbook import runbook
@@ -111,7 +111,7 @@ def test_a_run_is_stored_without_it_and_can_be_judged_again(tmp_path: Path) -> N
     run_files.save(run, tmp_path)
     for probe in samples:
         run_files.write_samples(samples[probe], tmp_path, probe)
-    report.write(run, samples, tmp_path)
+    writer.write(run, samples, tmp_path)
     for file in tmp_path.rglob("*.*"):
         assert (MARK in file.read_text(), ENCODED in file.read_text()) == (False, False), file
     stored, judged = rejudge.rejudge(tmp_path)

@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.drill.run.sampling import pod_time
+from kubedrill.drill.run.sampling import pod_samples
 
 STARTED = 1_800_000_000.0
 
@@ -30,6 +30,6 @@ def test_a_vm_with_another_clock_that_was_set_meanwhile(ahead: float, stepped: f
     told = STARTED + ahead + 50
     written = datetime.fromtimestamp(told + stepped + 0.01, UTC).isoformat()
     log = [f"{written} stdout F {json.dumps({'end': told})}\n"]
-    place = pod_time.make_clock_fitter(node, None, lambda: 60.0, STARTED)(log)
+    place = pod_samples.make_clock_fitter(node, None, lambda: 60.0, STARTED)(log)
     assert place(told) == pytest.approx(50, abs=0.02)
     assert place(told - 40) == pytest.approx(10, abs=0.02)

@@ -13,8 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.drill import report
 from kubedrill.drill.judge.words.requirement_sentences import describe_requirement
+from kubedrill.drill.report import writer
+from kubedrill.drill.report.index import write_index
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Requirement
 from kubedrill.drill.run.rejudge import rejudge
@@ -45,8 +46,8 @@ def test_an_old_run_opens_and_has_a_page(folder: Path) -> None:
     assert (run.verdict, run.cause, run.figures[0].until) == ("inconclusive", "busy", None)
     assert run.figures[0].at_most == pytest.approx(run.figures[0].longest)
     samples = {lane.name: run_files.read_samples(folder, lane.name) for lane in run.lanes}
-    assert "a question was 1.20 s late" in report.write(run, samples, folder).read_text()
-    assert "ha-failover" in report.index(folder.parent).read_text()
+    assert "a question was 1.20 s late" in writer.write(run, samples, folder).read_text()
+    assert "ha-failover" in write_index(folder.parent).read_text()
 
 
 @pytest.mark.parametrize("name", ["late"], indirect=True)

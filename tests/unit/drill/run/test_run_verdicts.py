@@ -18,13 +18,12 @@ from run_world import KUBELET, World, engine_gone, good
 from kubedrill.api import ShrinkBack
 from kubedrill.cluster.host.clock import ClockReading, RunClock
 from kubedrill.cluster.host.cpu import TOO_BUSY
-from kubedrill.drill import report
 from kubedrill.drill.faults.injection import inject
 from kubedrill.drill.faults.model import NotUndone
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.verdict import Ending, Unmet, judge
 from kubedrill.drill.probes import manifest
-from kubedrill.drill.report import changes
+from kubedrill.drill.report import changes, junit
 from kubedrill.drill.results import history, run_files
 from kubedrill.drill.results.run import Requirement
 from kubedrill.drill.run import Scenario, discovery, rejudge, runner, workload
@@ -258,7 +257,7 @@ class TestVerdicts:
         done, folder = world.run(body)
         assert (done.verdict, done.cause) == ("inconclusive", "busy")
         assert done.reason == f"the API is back within 25 s: 27.0 s ({FULL})"
-        assert "the API is back within 25 s: 27.0 s (undecided)" in report.junit.xml(done).decode()
+        assert "the API is back within 25 s: 27.0 s (undecided)" in junit.xml(done).decode()
         assert run_files.load(folder) == done
 
     @pytest.mark.parametrize(("body", "expected"), [(good, "inconclusive"), (unmet, "failed")])

@@ -7,7 +7,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.cluster.nodes.base import File
 from kubedrill.cluster.operate.add_ons import addon_manifests as manifests
-from kubedrill.learn.addons import foreign
+from kubedrill.learn.addons import manager
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
 
@@ -18,10 +18,10 @@ def test_only_the_managers_own_is_replaced_or_removed(removing: bool) -> None:
         1
     )
     with pytest.raises(KubedrillError, match="did not install"):
-        foreign.require_no_other_metrics_server(cluster, removing=removing)
+        manager.require_no_other_metrics_server(cluster, removing=removing)
     cluster.nodes[0].write([File(f"{manifests.DIRECTORY}/metrics-server.yaml", "")])
-    foreign.require_no_other_metrics_server(cluster, removing=removing)
+    manager.require_no_other_metrics_server(cluster, removing=removing)
 
 
 def test_a_cluster_without_one_is_free() -> None:
-    foreign.require_no_other_metrics_server(FakeProvider().lab(1), removing=False)
+    manager.require_no_other_metrics_server(FakeProvider().lab(1), removing=False)

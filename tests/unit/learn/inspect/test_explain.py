@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.learn.inspect import explain, parse
+from kubedrill.learn.inspect import parse, table
 
 
 @pytest.mark.parametrize(
@@ -15,6 +15,6 @@ from kubedrill.learn.inspect import explain, parse
     ],
 )
 def test_fields_are_found_as_go_names_them_too(content: dict[str, object]) -> None:
-    assert explain.value(content, "featureGates") == '{"A": true}'
-    assert explain.value(content, "ipvs.strictARP") == "false"
+    assert table.read_field(content, "featureGates") == '{"A": true}'
+    assert table.read_field(content, "ipvs.strictARP") == "false"
     assert parse.gates_set((), content) == {"A": "featureGates of its configuration"}

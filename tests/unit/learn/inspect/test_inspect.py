@@ -15,7 +15,7 @@ import pytest
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube import network
-from kubedrill.learn.inspect import as_data, blocks, describe, explain, find, gather, parse
+from kubedrill.learn.inspect import as_data, blocks, describe, find, gather, parse, table
 from kubedrill.learn.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.learn.inspect.known import KINDS
 from kubedrill.learn.inspect.model import Component
@@ -190,7 +190,7 @@ def test_an_etcd_of_somebody_elses_is_not_the_clusters() -> None:
     others = [pod for pod in json.loads(pods) if not pod["name"].startswith("etcd-")]
     api["list pods kube-system"] = f"{json.dumps(others)}\n{status}"
     found = components(change, api=ApiFacts(api))["etcd"]
-    assert (found.state, found.started.told_by) == ("down", "the manifest")
+    assert (found.state, found.started.found_in) == ("down", "the manifest")
 
 
 @pytest.mark.parametrize("ended", [False, True])
@@ -243,7 +243,7 @@ def test_a_static_pod_that_does_not_run_has_the_flags_of_its_manifest() -> None:
 def test_without_the_api_what_the_node_tells_remains() -> None:
     found = components(api=ApiFacts(error="no control plane is running"))
     assert {name for name, one in found.items() if one.started.kind == "static pod"} == set(STATIC)
-    assert "no control plane is running" in found["kube-proxy"].started.told_by
+    assert "no control plane is running" in found["kube-proxy"].started.found_in
     configz = found["kubelet"].source("configz")
     assert configz is not None
     assert (configz.answered, configz.note) == (False, "no control plane is running")
@@ -358,8 +358,8 @@ def test_every_flag_of_the_recorded_nodes_is_explained() -> None:
     found = [*components().values(), *components(role="worker").values()]
     flags = [(one.name, flag.name) for one in found for flag in one.flags]
     assert len(flags) > 80
-    assert [pair for pair in flags if not explain.flag(*pair)] == []
-    assert explain.flag("kubelet", "no-such-flag") == ""
+    assert [pair for pair in flags if not table.explain_flag(*pair)] == []
+    assert table.explain_flag("kubelet", "no-such-flag") == ""
 
 
 def test_every_flag_that_flannel_is_given_is_explained() -> None:
@@ -367,7 +367,7 @@ def test_every_flag_that_flannel_is_given_is_explained() -> None:
         r"- --([a-z-]+)", network.flannel_manifest(ClusterSpec(), "flannel:1", "172.28.0.2")
     )
     assert len(given) > 4
-    assert [flag for flag in given if not explain.flag("flannel", flag)] == []
+    assert [flag for flag in given if not table.explain_flag("flannel", flag)] == []
 
 
 def test_fields_that_are_explained_are_fields_there_are() -> None:
@@ -376,7 +376,9 @@ def test_fields_that_are_explained_are_fields_there_are() -> None:
     """
     shown = {
         name: [
-            field for field in explain.fields(name) if explain.value(one.content, field) is not None
+            field
+            for field in table.explain_fields(name)
+            if table.read_field(one.content, field) is not None
         ]
         for name, component in components().items()
         for one in [component.source("configz")]
@@ -387,7 +389,9 @@ def test_fields_that_are_explained_are_fields_there_are() -> None:
     )
     assert {"mode", "clientConnection.kubeconfig"} <= set(shown["kube-proxy"])
     nested = {"plugins": {"io.containerd.cri.v1.images": {"snapshotter": "overlayfs"}}}
-    assert explain.value(nested, "plugins.io.containerd.cri.v1.images.snapshotter") == "overlayfs"
+    assert (
+        table.read_field(nested, "plugins.io.containerd.cri.v1.images.snapshotter") == "overlayfs"
+    )
 
 
 def test_a_line_a_component_fits_a_hundred_columns(
@@ -419,6 +423,7 @@ def test_json_has_everything_and_explanations_where_asked_for() -> None:
         "value": one.flags[0].value,
     }
     assert all(flag["explanation"] for flag in explained["flags"])
+    assert list(plain["started"]) == ["kind", "name", "path", "told_by"]
 
 
 def test_details_name_where_each_piece_came_from() -> None:

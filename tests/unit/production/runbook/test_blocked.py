@@ -7,8 +7,8 @@ import struct
 import pytest
 
 from kubedrill.cluster.firewall.blocked import BlockedConnection
-from kubedrill.production.runbook import blocked
 from kubedrill.production.runbook.assets import lookout
+from kubedrill.production.runbook.checks import blocked
 
 HOSTS = "host 172.28.0.101 lab-worker-1 Anna.Example\n"
 NODE = "172.28.0.101"
@@ -21,7 +21,7 @@ def attempt(
 
 
 @pytest.mark.parametrize(
-    ("line", "is_runbooks"),
+    ("line", "is_from_runbook"),
     [
         ("name dl.k8s.io curl", True),
         ("name dl.k8s.io kubeadm", False),
@@ -34,14 +34,14 @@ def attempt(
         ("name 1.0.ip6.arpa sshd", False),
     ],
 )
-def test_on_a_node_the_owner_and_the_name_decide(line: str, is_runbooks: bool) -> None:
+def test_on_a_node_the_owner_and_the_name_decide(line: str, is_from_runbook: bool) -> None:
     target = {line.split()[1]}
-    expected = (target, set()) if is_runbooks else (set(), target)
+    expected = (target, set()) if is_from_runbook else (set(), target)
     assert blocked.attribute([], f"{line}\n{HOSTS}", NODE, is_jump_host=False) == expected
 
 
 @pytest.mark.parametrize(
-    ("refused", "owners", "is_runbooks"),
+    ("refused", "owners", "is_from_runbook"),
     [
         (attempt(), ["ssh"], True),
         (attempt(), ["?"], True),
@@ -54,11 +54,11 @@ def test_on_a_node_the_owner_and_the_name_decide(line: str, is_runbooks: bool) -
     ],
 )
 def test_a_connection_of_a_node_is_the_runbooks_unless_it_was_seen_not_to_be(
-    refused: BlockedConnection, owners: list[str], is_runbooks: bool
+    refused: BlockedConnection, owners: list[str], is_from_runbook: bool
 ) -> None:
     log = "".join(f"address 10.20.0.11:22 {owner}\n" for owner in owners)
     target = {"10.20.0.11:22"}
-    expected = (target, set()) if is_runbooks else (set(), target)
+    expected = (target, set()) if is_from_runbook else (set(), target)
     assert blocked.attribute([refused], log, NODE, is_jump_host=False) == expected
 
 
@@ -85,7 +85,7 @@ def test_the_lookout_finds_the_sockets_that_wait() -> None:
 
 
 @pytest.mark.parametrize(
-    ("cgroups", "is_runbooks"),
+    ("cgroups", "is_from_runbook"),
     [
         ("0::/system.slice/ssh.service\n", True),
         ("0::/system.slice/run-r3f2a.service\n", True),
@@ -96,8 +96,8 @@ def test_the_lookout_finds_the_sockets_that_wait() -> None:
         ("1:name=systemd:/ssh.service/a/kubelet.service\n0::/system.slice/ssh.service\n", False),
     ],
 )
-def test_the_unit_of_a_process_tells_its_owner(cgroups: str, is_runbooks: bool) -> None:
-    assert lookout.is_of_runbook(cgroups) == is_runbooks
+def test_the_unit_of_a_process_tells_its_owner(cgroups: str, is_from_runbook: bool) -> None:
+    assert lookout.is_of_runbook(cgroups) == is_from_runbook
 
 
 def test_a_query_is_refused() -> None:

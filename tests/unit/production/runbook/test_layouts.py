@@ -15,15 +15,13 @@ import yaml
 from kubedrill.cli.commands import runbook as runbook_command
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.drill.judge.findings import omissions
-from kubedrill.production.runbook import ansible_call, files, loading
+from kubedrill.production.runbook import ansible_call, files, loading, prepare_file
 from kubedrill.production.runbook.inventory import (
     InventoryMap,
     InventoryNode,
     UserHost,
     UserInventory,
 )
-from kubedrill.production.runbook.layouts import limits
-from kubedrill.production.runbook.preparing import prepare_file
 from kubedrill.production.runbook.runbook import Runbook
 from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec
@@ -287,7 +285,9 @@ def test_the_limit_chooses_the_hosts(within_limit: list[str], hosts: list[str]) 
 def test_a_limit_to_a_part_of_a_role_cannot_pass_unaccepted(
     keys: list[str], left_out: str, needs_accept: bool
 ) -> None:
-    (omission,) = limits.list_omissions(NODES, [f"lab-{key}" for key in keys], UserInventory())
+    (omission,) = loading.list_limit_omissions(
+        NODES, [f"lab-{key}" for key in keys], UserInventory()
+    )
     assert f"leaves out {left_out}" in omission.text
     required = omissions.list_requirements([omission], [])
     assert omissions.list_open(required) == (["limit"] if needs_accept else [])
@@ -307,4 +307,4 @@ def test_a_dry_run_without_ansible_says_that_it_checked_nothing(
 
 def test_a_limit_without_nodes_is_refused() -> None:
     with pytest.raises(InvalidSpec, match="--group anna="):
-        limits.list_omissions(NODES, [], UserInventory(within_limit=["anna"]))
+        loading.list_limit_omissions(NODES, [], UserInventory(within_limit=["anna"]))

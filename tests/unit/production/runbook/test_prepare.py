@@ -18,11 +18,10 @@ from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.stored import RunContext
-from kubedrill.production.runbook import files
+from kubedrill.production.runbook import files, prepare_file
 from kubedrill.production.runbook.inventory import InventoryNode
 from kubedrill.production.runbook.preparation import HOME
-from kubedrill.production.runbook.preparing import prepare_file
-from kubedrill.production.runbook.preparing.prepare_file import LoadedPreparation
+from kubedrill.production.runbook.prepare_file import LoadedPreparation
 from kubedrill.production.runbook.runbook import Runbook, from_flags
 from kubedrill.system.errors import InvalidSpec
 

@@ -11,10 +11,10 @@ from fake_node import Call, FakeNode
 from runbook_world import RunbookWorld
 
 from kubedrill.cluster.kube.client import ApiUnavailable, Kube
+from kubedrill.production.runbook import progress
 from kubedrill.production.runbook.checks.runbook_session import RunbookSession
-from kubedrill.production.runbook.progress import running_tasks
-from kubedrill.production.runbook.progress.drains import DrainWatch
-from kubedrill.production.runbook.progress.output import OutputCursor
+from kubedrill.production.runbook.checks.runbook_wait import DrainWatch
+from kubedrill.production.runbook.progress import OutputCursor
 from kubedrill.system import live_line
 
 world = run_world.world  # a fixture
@@ -62,7 +62,7 @@ def test_the_last_line_needs_no_newline() -> None:
     ],
 )
 def test_tasks_are_named_with_their_hosts(line: str, columns: int | None, phrase: str) -> None:
-    assert running_tasks.describe(running_tasks.parse(line), columns) == phrase
+    assert progress.describe(progress.parse(line), columns) == phrase
 
 
 def build_pod(name: str, owner: str = "ReplicaSet") -> dict[str, Any]:

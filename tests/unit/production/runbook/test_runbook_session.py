@@ -104,7 +104,7 @@ def test_placeholders_become_addresses(
 def test_a_session_knows_of_nothing_before_its_runbook_runs(cluster: RunbookWorld) -> None:
     session = RunbookSession(cluster.create_lab(), cluster.script(), (), cluster.tools)
     assert (session.offer, session.problem, session.output) == (None, "", "")
-    assert (session.start_timestamp, session.ended_at) == (0, 0)
+    assert (session.records.start_timestamp, session.ended_at) == (0, 0)
     assert session.list_unchecked_work() == []
     assert session.list_lost_programs() == []
     with pytest.raises(AssertionError, match="call `begin` first"):
@@ -376,7 +376,7 @@ def test_changed_manifests_are_background_only_in_an_upgrade(
 def test_the_commands_of_nodes_stay_on_their_own_lines(bench: Bench, cluster: RunbookWorld) -> None:
     cluster.outputs[PLANE, "cat calls"] = "one"
     cluster.outputs[WORKER, "cat calls"] = "two"
-    assert bench.run().read_commands() == "one\ntwo"
+    assert bench.run().records.read_commands() == "one\ntwo"
 
 
 def test_only_unchecked_work_is_flagged(bench: Bench, cluster: RunbookWorld) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from kubedrill.production.runbook import evidence
 from kubedrill.production.runbook.runbook import Runbook
-from kubedrill.production.runbook.stops import diagnosis, steps
+from kubedrill.production.runbook.stops import diagnosis
 from kubedrill.production.runbook.stops.model import FailedStep, StopCause, StopContext, StopSide
 from kubedrill.system import paths
 
@@ -72,12 +72,14 @@ def fail(task: str, node: str, **error: Any) -> str:
 
 
 def find_step(log: str, status: int = 2) -> FailedStep:
-    return steps.find(evidence.parse_tasks(log, 0, 9), status, "", FILES)
+    return diagnosis.find_failed_step(evidence.parse_tasks(log, 0, 9), status, "", FILES)
 
 
 def diagnose_script(text: str, line: int, output: str, **options: Any) -> StopCause:
     files = {"a.sh": text.encode()}
-    step = steps.find(evidence.parse_tasks(f"1.0\ttask\ta.sh:{line}\t\n", 0, 9), 1, output, files)
+    step = diagnosis.find_failed_step(
+        evidence.parse_tasks(f"1.0\ttask\ta.sh:{line}\t\n", 0, 9), 1, output, files
+    )
     return diagnosis.diagnose(step, StopContext(Runbook(Path("a.sh"), **options), files, output))
 
 

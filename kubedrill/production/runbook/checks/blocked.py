@@ -47,17 +47,17 @@ def attribute(
     known_names = " ".join(re.findall(r"(?m)^host (.*)", log)).lower().split()
     targets = BlockedTargets(set(), set())
     for name, owner in re.findall(r"(?m)^name (\S+) (\S+)$", log):
-        is_runbooks = is_jump_host or owner != _NODES_OWN
+        is_from_runbook = is_jump_host or owner != _NODES_OWN
         is_routine = _is_routine_lookup(name, owner, known_names)
-        (targets.of_runbook if is_runbooks and not is_routine else targets.of_node).add(name)
+        (targets.of_runbook if is_from_runbook and not is_routine else targets.of_node).add(name)
     for attempt in attempts:
-        is_runbooks = is_jump_host or _may_be_runbooks(attempt, log, address)
+        is_from_runbook = is_jump_host or _may_be_from_runbook(attempt, log, address)
         target = _name_target(attempt)
-        (targets.of_runbook if is_runbooks else targets.of_node).add(target)
+        (targets.of_runbook if is_from_runbook else targets.of_node).add(target)
     return BlockedTargets(targets.of_runbook, targets.of_node - targets.of_runbook)
 
 
-def _may_be_runbooks(attempt: BlockedConnection, log: str, node_address: str) -> bool:
+def _may_be_from_runbook(attempt: BlockedConnection, log: str, node_address: str) -> bool:
     """Return whether a node has opened a connection, and not only for its own programs.
 
     A packet of UDP leaves no socket to look at, so it counts as the node's own.

@@ -1,4 +1,4 @@
-"""Read and describe the tasks that a runbook runs at this moment."""
+"""Follow a runbook while it runs: its current tasks, and the new lines of its output."""
 
 from __future__ import annotations
 
@@ -17,6 +17,9 @@ _MAX_NAMED_HOSTS = 3
 # A shorter part of a task's name would tell nothing.
 _SHORTEST_NAME = 20
 _ELLIPSIS = "..."
+# A program that writes to a file would hold its output back. Python ignores stdbuf. A terminal
+# would serve both, but it starts pagers, which wait for a key.
+UNBUFFERED = ("env", "PYTHONUNBUFFERED=1", "stdbuf", "--output=L")
 
 
 def build_reset(*, is_playbook: bool) -> str:
@@ -54,3 +57,37 @@ def describe(tasks: RunningTasks, columns: int | None = None) -> str:
 def _shorten(name: str, room: int) -> str:
     length = max(room, _SHORTEST_NAME)
     return name if len(name) <= length else name[: length - len(_ELLIPSIS)] + _ELLIPSIS
+
+
+class OutputCursor:
+    """Remembers how much of the output has been shown.
+
+    Attributes:
+        lines_read: the number of complete lines so far.
+    """
+
+    def __init__(self) -> None:
+        self.lines_read = 0
+        # The last line at the previous read, which had no newline, and how much of it was shown.
+        self._unfinished = ""
+        self._shown_length = 0
+
+    def advance(self, lines: Sequence[str], unfinished: str, *, has_ended: bool) -> list[str]:
+        """Return what to show of the lines after `lines_read`, and of the text that follows them.
+
+        A line without a newline, such as a prompt, is shown at the second read that finds it. What
+        it gains later is shown once it stops growing, so that a row of dots stays together.
+        """
+        news = list(lines)
+        if lines:
+            news[0] = news[0][self._shown_length :]
+            self.lines_read += len(lines)
+            self._unfinished = ""
+            self._shown_length = 0
+        is_overdue = self._unfinished != "" and self._shown_length == 0
+        is_due = has_ended or is_overdue or unfinished == self._unfinished
+        if is_due and len(unfinished) > self._shown_length:
+            news.append(unfinished[self._shown_length :])
+            self._shown_length = len(unfinished)
+        self._unfinished = unfinished
+        return news

@@ -1,1 +1,0 @@
-"""`--prepare`: a playbook or script of the user's that gives the nodes what their servers have."""
