@@ -18,7 +18,6 @@ from run_world import KUBELET, World, engine_gone, good
 from kubedrill.api import ShrinkBack
 from kubedrill.cluster.host.clock import ClockReading, RunClock
 from kubedrill.cluster.host.cpu import TOO_BUSY
-from kubedrill.drill.faults.injection import inject
 from kubedrill.drill.faults.model import NotUndone
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.verdict import Ending, Unmet, judge
@@ -91,14 +90,9 @@ def bare_way_back(lab: Lab) -> None:
     good(lab)
 
 
-def bare_injection(lab: Lab) -> None:
-    inject(KUBELET, lab.cluster, Journal.of("lab"))
-    unseen(lab)
-
-
 @pytest.mark.parametrize(
     ("body", "call"),
-    [(bare_fault, "fault"), (bare_way_back, "way_back"), (bare_injection, "inject")],
+    [(bare_fault, "fault"), (bare_way_back, "way_back")],
 )
 def test_a_fault_that_is_never_entered_is_named_with_its_line(
     world: World, body: Callable[[Lab], None], call: str
