@@ -15,12 +15,12 @@ from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.images.saved import loaded as saved_builds
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill import report
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.verdict import (
     Ending,
 )
 from kubedrill.drill.judge.words import notes
+from kubedrill.drill.report import writer
 from kubedrill.drill.results import live, run_directories
 from kubedrill.drill.results.live import DrillProgress, Live
 from kubedrill.drill.results.run import Run, RunInvocation, Sample
@@ -87,7 +87,7 @@ class Parts(NamedTuple):
     caretaker: Callable[..., Caretaker]
     start_clock: Callable[[], RunClock] = RunClock
     read_cpu: Callable[[], cpu.CpuTime | None] = cpu.read
-    pages: run_record.PageWriter = report
+    pages: run_record.PageWriter = writer
 
 
 # For a new cluster that is deleted right after its only drill.
