@@ -8,9 +8,9 @@ from pathlib import Path
 import programs
 from lab_world import FakeKube, fake_environment
 
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.kube.environment import Environment
 from kubedrill.production.shared.cluster import ForeignCluster, ForeignNode, ForeignSpec
-from kubedrill.production.shared.login import Login
 from kubedrill.system.errors import CommandFailed
 from kubedrill.system.shell import Result
 

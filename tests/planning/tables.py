@@ -175,6 +175,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/cluster/config/adapting/": ("test_public_twins.py", _HARDENED.format("unreadable")),
     "kubedrill/cluster/operate/upgrades/": ("test_upgrade_drill.py",),
     "kubedrill/cluster/operate/membership/": ("test_scale_drill.py", "test_lost_members.py"),
+    "kubedrill/cluster/operate/add_ons/node_": ("test_node_ssh.py",),
     "kubedrill/cluster/operate/add_ons/hollow_": ("test_many_nodes_drill.py",),
     "kubedrill/cluster/config/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
     "kubedrill/cluster/kube/": (
@@ -210,7 +211,6 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_exam_of_repairs.py",
         _LESSON.format("up"),
     ),
-    "kubedrill/learn/course/node_": ("test_node_ssh.py",),
     "README.md": ("test_transcripts.py*[readme]",),
     "examples/": ("test_transcripts.py*[readme]",),
     "docs/quick-start.md": ("test_transcripts.py*[quick-start]",),

@@ -17,6 +17,7 @@ from kubedrill.cli.commands.remote import require_one_cluster
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.access.kubeconfig import PREFIX
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
 from kubedrill.drill.results.outcomes import EXIT_STATUS
 from kubedrill.drill.run import Scenario, runner
@@ -24,7 +25,6 @@ from kubedrill.drill.run.output.result_screen import cluster_flags
 from kubedrill.production.shared import cluster as foreign
 from kubedrill.production.shared import obstacles, rights
 from kubedrill.production.shared.drills import remote_lab
-from kubedrill.production.shared.login import Login
 from kubedrill.system import dry_run
 from kubedrill.system.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.system.terminal.console import Console

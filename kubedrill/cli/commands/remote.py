@@ -13,6 +13,7 @@ from kubedrill.cluster.images import build
 from kubedrill.cluster.images.formats import push
 from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.access.kubeconfig import PREFIX
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.operate import cluster
 from kubedrill.drill.results.outcomes import EXIT_STATUS
 from kubedrill.drill.run import measure as measuring
@@ -22,7 +23,6 @@ from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.production.shared import cluster as foreign
 from kubedrill.production.shared import rights
 from kubedrill.production.shared.drills import remote_lab
-from kubedrill.production.shared.login import Login
 from kubedrill.system import endings, paths
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.terminal.console import Console

@@ -11,9 +11,9 @@ from dataclasses import asdict
 from kubedrill.cli.commands.up import convert_flags
 from kubedrill.cluster.host.docker import engine
 from kubedrill.cluster.host.doctor import DoctorFinding, exit_code
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.loading.spec_loader import load as load_spec
 from kubedrill.production.shared import doctor, hosting, rights
-from kubedrill.production.shared.login import Login
 from kubedrill.system.errors import NotFound
 from kubedrill.system.terminal.console import Console, note, raw
 

@@ -189,7 +189,7 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
         valid_name = spec.load_mapping({"name": name}, source=f"${CLUSTER_VARIABLE}").name
         settings = settings.model_copy(update={"name": valid_name})
     if settings.kind.is_pod:
-        from kubedrill.production.shared.login import Login
+        from kubedrill.cluster.kube.access.login import Login
 
         Login.of(settings.host_cluster.context).begin()  # fails early if the context is unknown
     return settings
@@ -197,7 +197,7 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
 
 def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
     """Let the nodes reach each other by ssh, and print the commands with which a learner begins."""
-    from kubedrill.learn.course import node_ssh
+    from kubedrill.cluster.operate.add_ons import node_ssh
 
     node_ssh.provide(bare_cluster, console)
     nodes = several(len(bare_cluster.nodes), "node")

@@ -19,13 +19,18 @@ from kubedrill.cluster.nodes.base import KUBERNETES_ROLES
 from kubedrill.cluster.nodes.docker.provider import STORES
 from kubedrill.cluster.nodes.nodes import filter_by_role
 from kubedrill.cluster.operate import cluster as clusters
-from kubedrill.cluster.operate.add_ons import applications, conda_tools, metrics_server, traefik
+from kubedrill.cluster.operate.add_ons import (
+    applications,
+    conda_tools,
+    metrics_server,
+    node_ssh,
+    traefik,
+)
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.container_images import spare_images
 from kubedrill.cluster.operate.upgrades import upgrade
 from kubedrill.drill.faults.changes import Script
 from kubedrill.drill.faults.model import Fault
-from kubedrill.learn.course import node_ssh
 from kubedrill.learn.course.belongings import Directory, ReservedObjects
 from kubedrill.system import paths
 from kubedrill.system.terminal.console import Reporter

@@ -1,5 +1,5 @@
 """Run drills on clusters that kubedrill did not create.
 
 Such a "foreign" cluster is selected with `--context`, and is reachable only through its API. Its
-"hosts" are the nodes that can run kubedrill's pods. Start reading with `login.py`.
+"hosts" are the nodes that can run kubedrill's pods. Start reading with `cluster.py`.
 """

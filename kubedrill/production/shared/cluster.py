@@ -12,10 +12,10 @@ from typing import Any
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.config.value_types import MAX_NAME
 from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.kube.client import ApiForbidden, Kube
 from kubedrill.cluster.nodes.base import Role, State
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.production.shared.login import Login
 from kubedrill.system import formats, paths
 from kubedrill.system.errors import KubedrillError
 

@@ -10,10 +10,10 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.production.shared.cluster import ForeignCluster, ForeignNode
 from kubedrill.production.shared.hand import NodeShell
-from kubedrill.production.shared.login import Login
 from kubedrill.system import shell
 from kubedrill.system.errors import KubedrillError, NotFound
 from kubedrill.system.shell import Result

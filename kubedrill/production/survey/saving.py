@@ -12,11 +12,11 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.kube.client import ApiUnavailable
 from kubedrill.cluster.kube.environment import REAL, Environment
 from kubedrill.cluster.twin.saved import corefile, twin_directory, unchanged_twin
 from kubedrill.cluster.twin.saved.source_addresses import SourceAddresses, digest
-from kubedrill.production.shared.login import Login
 from kubedrill.production.survey import config_maps, outline, survey, withholding
 from kubedrill.production.survey.outline import Outline
 from kubedrill.production.survey.survey import SourceSurvey

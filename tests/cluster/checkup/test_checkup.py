@@ -16,6 +16,7 @@ from kubedrill.apps.checkup import live, proof, rules
 from kubedrill.apps.checkup.fixes import patch_file
 from kubedrill.apps.checkup.rules import Finding
 from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.cluster.manifests.workloads import Inventory
 from kubedrill.cluster.operate import publishing
@@ -26,7 +27,6 @@ from kubedrill.drill.run.lab import Lab
 from kubedrill.production.shared import cluster as foreign
 from kubedrill.production.shared.cluster import ForeignCluster
 from kubedrill.production.shared.drills import remote_lab
-from kubedrill.production.shared.login import Login
 from kubedrill.system.shell import Result
 from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import until

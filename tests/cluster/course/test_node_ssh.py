@@ -9,8 +9,9 @@ import pytest
 
 from kubedrill.cli.commands import operations
 from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.add_ons import node_ssh
 from kubedrill.cluster.operate.cluster import Cluster, Platform
-from kubedrill.learn.course import node_ssh, tools
+from kubedrill.learn.course import tools
 from kubedrill.system.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]

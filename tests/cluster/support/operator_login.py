@@ -11,9 +11,9 @@ import yaml
 from workload import kubectl
 
 from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.production.shared.login import Login
 from kubedrill.system import paths
 
 _RBAC = "rbac.authorization.k8s.io"

@@ -38,7 +38,7 @@ TRUSTED = {
     "cluster/kube/components/static_manifest.py",
     "cluster/kube/yaml_text.py",
     "production/shared/faults.py",
-    "production/shared/login.py",
+    "cluster/kube/access/login.py",
     "production/runbook/manifests.py",
     "production/runbook/upgrades/images.py",
     "drill/run/sampling/service_probes.py",

@@ -16,6 +16,7 @@ from seeds import seeds
 
 from kubedrill.apps.rehearsal.plan import settings
 from kubedrill.cluster.kube.access import kubeconfig
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.cluster.manifests import objects
 from kubedrill.cluster.manifests.releases import subcharts
@@ -24,7 +25,6 @@ from kubedrill.cluster.twin.saved import twin_directory
 from kubedrill.drill.nightly import drill_file
 from kubedrill.production.endpoint import directory
 from kubedrill.production.runbook.layouts import roles
-from kubedrill.production.shared.login import Login
 from kubedrill.system import paths
 from kubedrill.system.documents import limits, loading, reading
 from kubedrill.system.errors import KubedrillError

@@ -263,7 +263,7 @@ def _create_library_settings(config: dict[str, Any]) -> Any:
     settings.retries = False
     library.load_kube_config_from_dict(config, client_configuration=settings)
     # Use only the kubeconfig's proxy-url: the library would apply HTTPS_PROXY even to 127.0.0.1.
-    # kubedrill/production/shared/login.py evaluates the environment by kubectl's rules.
+    # kubedrill/cluster/kube/access/login.py evaluates the environment by kubectl's rules.
     settings.proxy = cluster.get("proxy-url")
     settings.no_proxy = ""
     # The library ignores a user and password in the proxy's URL, so pass them as a header.

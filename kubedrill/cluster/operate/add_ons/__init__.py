@@ -1,4 +1,4 @@
-"""Install add-ons in a cluster: volumes, network policies, metrics, and simulated nodes.
+"""Install add-ons in a cluster: volumes, network policies, metrics, ssh and simulated nodes.
 
 The add-on manager is an optional static pod on each control plane. It keeps applying the manifests
 in a directory of its node, and so reverts changes to CoreDNS, kube-proxy and metrics-server.

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 
 from kubedrill.cluster.images.nodes.store import HELLO
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.extension import Extension, RunOptions
 from kubedrill.drill.run.output import result_screen
@@ -15,7 +16,6 @@ from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.production.shared import cluster as foreign_cluster
 from kubedrill.production.shared import obstacles, rights
 from kubedrill.production.shared.drills.remote_lab import PARTS, RemoteLab
-from kubedrill.production.shared.login import Login
 from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec
 

@@ -14,7 +14,7 @@ import yaml
 import kubedrill
 from kubedrill.apps.checkup import rules
 from kubedrill.cli.main import program
-from kubedrill.production.shared.login import Login
+from kubedrill.cluster.kube.access.login import Login
 
 SAMPLES = Path(__file__).parents[2] / "data" / "checkup"
 SOURCES = {"files": ("--filename", "files.yaml"), "cluster": ("--context", "prod")}

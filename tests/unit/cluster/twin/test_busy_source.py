@@ -19,7 +19,7 @@ from kubeconfigs import login
 from source_cluster import SourceCluster
 
 from kubedrill.cluster.kube import client
-from kubedrill.production.shared.login import Login
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.production.survey import saving
 from kubedrill.system import wait
 from kubedrill.system.errors import KubedrillError

@@ -8,9 +8,9 @@ import pytest
 from remote_world import KUBECONFIG, SERVER, FakeLogin
 
 from kubedrill.cluster.config.value_types import valid_name
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.kube.client import ApiForbidden, ApiUnavailable, NodeSnapshot
 from kubedrill.production.shared import cluster
-from kubedrill.production.shared.login import Login
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
 

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from kubedrill.cluster.host import kubectl
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.nodes.base import File
 from kubedrill.drill.faults import perform
 from kubedrill.drill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.production.shared.cluster import ForeignCluster, ForeignNode, ForeignSpec
 from kubedrill.production.shared.hand import NodeShell
-from kubedrill.production.shared.login import Login
 from kubedrill.production.shared.node import LocalKubectl, RemoteNode, RemoteNodes
 from kubedrill.system import shell
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound

@@ -12,8 +12,8 @@ from collections.abc import Mapping
 
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.nodes.nodes import filter_by_role
+from kubedrill.cluster.operate.add_ons import node_packages
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.learn.course import node_packages
 from kubedrill.system.errors import CommandFailed, KubedrillError
 from kubedrill.system.terminal.console import Reporter
 from kubedrill.system.terminal.hints import name_flag

@@ -11,8 +11,8 @@ import pytest
 import yaml
 
 from kubedrill.cluster.host import kubectl
-from kubedrill.production.shared import login
-from kubedrill.production.shared.login import Login
+from kubedrill.cluster.kube.access import login
+from kubedrill.cluster.kube.access.login import Login
 from kubedrill.system.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite, NotFound
 
 EKS = """\

@@ -14,8 +14,9 @@ from fake_provider import FakeProvider
 
 from kubedrill.cluster.host.docker import base_images
 from kubedrill.cluster.nodes.base import File
+from kubedrill.cluster.operate.add_ons import node_packages, node_ssh
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.learn.course import node_packages, node_ssh, tools
+from kubedrill.learn.course import tools
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 from kubedrill.system.terminal.console import Console
