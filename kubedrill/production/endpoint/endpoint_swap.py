@@ -96,7 +96,12 @@ def _with_nodes_for(drill: Scenario, setup: SetUp) -> Scenario:
     needs = layout.arrange(setup).needs
     # Settings that the set-up needs are no longer optional for the drill.
     prefers = tuple(key for key in drill.prefers if key not in needs)
-    return replace(drill.within(needs), prefers=prefers)
+    # These are minimums. `Scenario.within` would take them for the user's choice.
+    counts = {key: max(count, drill.needs.get(key, 0)) for key, count in needs.items()}
+    min_workers = max(drill.chosen_workers, needs["workers"])
+    return replace(
+        drill, needs={**drill.needs, **counts}, prefers=prefers, chosen_workers=min_workers
+    )
 
 
 def with_endpoint(drill: Scenario, name: str) -> Scenario:

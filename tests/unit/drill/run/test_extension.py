@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from kubedrill.cli.drill_runs.request import DrillRequest
@@ -27,3 +29,10 @@ def test_only_an_endpoint_accepts_that_a_twin_has_another_load_balancer(endpoint
     options = extension.adapt_run(options, DrillRequest(endpoint=endpoint).extensions)
     requested = shape.list_requested([], has_endpoint=bool(endpoint))
     assert options.watching.accepted == ("mine", *requested)
+
+
+def test_an_endpoint_takes_no_worker_from_a_drill_that_could_do_without() -> None:
+    drill = replace(DRILL, pod_nodes=1, any_role=True)
+    extensions = DrillRequest(endpoint="kubeadm").extensions
+    assert new_cluster.predict(drill, extensions, None, []).workers == 1
+    assert new_cluster.predict(drill, extensions, None, ["workers=0"]).workers == 0
