@@ -48,7 +48,8 @@ from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Restored, Run, 
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.drill.run.output.narrator import Narrator
 from kubedrill.production.endpoint import running as running_endpoint
-from kubedrill.production.endpoint.layout import Host, Layout
+from kubedrill.production.endpoint.layout import Layout
+from kubedrill.production.endpoint.mapping import Host
 from kubedrill.production.endpoint.syntax import MAIN_FILES, ConfigSource
 from kubedrill.production.runbook import manifests
 from kubedrill.production.runbook.preparation import HOME

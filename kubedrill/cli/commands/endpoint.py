@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from kubedrill.drill.run import Scenario
-from kubedrill.production.endpoint import causes, directory, endpoint_swap, install, layout
+from kubedrill.production.endpoint import causes, directory, endpoint_swap, install, layout, mapping
 from kubedrill.production.endpoint.layout import Layout
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.terminal.terminal_text import printable
@@ -78,7 +78,7 @@ def describe(name: str) -> list[str]:
 
 def _describe_changes(setup_layout: Layout) -> list[str]:
     """Return a line for each replaced word. Any other text of a file may be a token."""
-    nodes_by_change: dict[layout.ChangedWord, list[str]] = {}
+    nodes_by_change: dict[mapping.ChangedWord, list[str]] = {}
     for host in setup_layout.hosts:
         for change in dict.fromkeys(host.changes):
             nodes_by_change.setdefault(change, []).append(host.node)

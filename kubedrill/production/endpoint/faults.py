@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from kubedrill.drill.faults.model import ClusterView, Command, NodeHandle, Plan, Text, node_name
 from kubedrill.drill.faults.network import Partition, join_plans, plan_incoming_drop
 from kubedrill.drill.faults.pods import RemoveStaticPod
-from kubedrill.production.endpoint.layout import NODE_INTERFACE
+from kubedrill.production.endpoint.mapping import NODE_INTERFACE
 
 
 @dataclass(frozen=True)

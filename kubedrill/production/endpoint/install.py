@@ -23,7 +23,8 @@ from kubedrill.drill.faults.errors import FaultRefused
 from kubedrill.drill.faults.model import ClusterView, Command, Plan, StateIs, Together
 from kubedrill.drill.faults.undo.steps import FaultStep
 from kubedrill.production.endpoint import node_files, passwords
-from kubedrill.production.endpoint.layout import BALANCER, Host, Layout
+from kubedrill.production.endpoint.layout import Layout
+from kubedrill.production.endpoint.mapping import BALANCER, Host
 from kubedrill.production.endpoint.node_files import ARCHIVE, ENVIRONMENT, FILES, HOME
 from kubedrill.production.endpoint.syntax import KEEPALIVED, MAIN_FILES
 from kubedrill.system.errors import USE_CONTAINERS_HINT

@@ -15,7 +15,8 @@ from kubedrill.cluster.firewall.rules import Purpose
 from kubedrill.cluster.kube.network import API_PORT
 from kubedrill.cluster.nodes.base import File
 from kubedrill.production.endpoint import syntax, vrrp
-from kubedrill.production.endpoint.layout import BALANCER, Host, Layout
+from kubedrill.production.endpoint.layout import Layout
+from kubedrill.production.endpoint.mapping import BALANCER, Host
 from kubedrill.production.endpoint.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
 
 # Paths on a node: the directory of everything that is installed, the user's files, the archive of

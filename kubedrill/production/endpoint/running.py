@@ -17,7 +17,8 @@ from kubedrill.drill.run.lab import Lab
 from kubedrill.production.endpoint import causes, install, node_files, proxies, vrrp
 from kubedrill.production.endpoint.directory import DEFAULT
 from kubedrill.production.endpoint.faults import CutLinks
-from kubedrill.production.endpoint.layout import BALANCER, CONTROL_PLANE, Host, Layout
+from kubedrill.production.endpoint.layout import Layout
+from kubedrill.production.endpoint.mapping import BALANCER, CONTROL_PLANE, Host
 from kubedrill.production.endpoint.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, ConfigSource
 
 # A line of keepalived's log with the result of a check script.

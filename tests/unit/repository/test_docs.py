@@ -23,7 +23,7 @@ from kubedrill.system import paths
 
 ROOT = paths.repository()
 README = ROOT / "README.md"
-PAGES = [README, *sorted(DOCS.glob("*.md"))]
+PAGES = [README, ROOT / "ARCHITECTURE.md", *sorted(DOCS.glob("*.md"))]
 # What else may follow the program's name: a placeholder, flags, and commands of other tools.
 NO_TASKS = (
     "COMMAND",
@@ -138,6 +138,14 @@ def test_files_that_modules_name_are_there() -> None:
     for module in (ROOT / "kubedrill").rglob("*.py"):
         for named in re.findall(r"\w[\w/]*\.py\b", module.read_text()):
             assert any(f"/{file}".endswith(f"/{named}") for file in here), f"{module}: {named}"
+
+
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "docs/contributing.md"])
+def test_paths_that_contributors_read_are_there(page: str) -> None:
+    wings = "|".join(init.parent.name for init in ROOT.glob("kubedrill/*/__init__.py"))
+    named = re.findall(rf"`((?:{wings})/[\w/.]+)`", (ROOT / page).read_text())
+    assert named
+    assert [path for path in named if not (ROOT / "kubedrill" / path).exists()] == []
 
 
 def test_the_steps_of_up_have_the_names_of_the_code() -> None:

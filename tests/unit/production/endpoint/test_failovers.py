@@ -31,7 +31,7 @@ from kubedrill.drill.results.run import (
     Run,
     Sample,
 )
-from kubedrill.production.endpoint import directory, layout, node_files
+from kubedrill.production.endpoint import directory, layout, mapping, node_files
 from kubedrill.production.endpoint.faults import CutLinks
 from kubedrill.production.endpoint.install import SwapEndpoint
 from kubedrill.production.endpoint.running import SetUpEndpoint, parse_holding_periods
@@ -274,7 +274,7 @@ def test_the_guard_outlives_the_programs() -> None:
 
 
 def test_the_load_balancer_serves_again_after_the_undo() -> None:
-    balancer = layout.Host(layout.BALANCER, {}, None)
+    balancer = mapping.Host(mapping.BALANCER, {}, None)
     assert any(
         "dnat to 172.28.0.40:8443" in str(file) for file in node_files.list_files(KUBEADM, balancer)
     )
