@@ -19,12 +19,14 @@ def lines(skipped: Sequence[tuple[str, str]]) -> list[str]:
     Args:
         skipped: the tests that were skipped, and why.
     """
-    told, left = [], [(test.rpartition("/")[2], reason) for test, reason in skipped]
+    reasons, left = [], [(test.rpartition("/")[2], reason) for test, reason in skipped]
     for title, kind, why in _KINDS:
         if names := [test for test, reason in left if kind in reason]:
-            told.append(f"{title}, since {why}: {', '.join(names)}")
+            reasons.append(f"{title}, since {why}: {', '.join(names)}")
             left = [(test, reason) for test, reason in left if kind not in reason]
-    return told + [f"Skipped: {test}: {reason.removeprefix('Skipped: ')}" for test, reason in left]
+    return reasons + [
+        f"Skipped: {test}: {reason.removeprefix('Skipped: ')}" for test, reason in left
+    ]
 
 
 def warnings(skipped: Sequence[tuple[str, str]]) -> list[str]:
@@ -36,14 +38,14 @@ def warnings(skipped: Sequence[tuple[str, str]]) -> list[str]:
     Args:
         skipped: the tests that were skipped, and why.
     """
-    told = []
+    entries = []
     for title, kind, _ in _KINDS:
         found = [f"{test}: {reason}" for test, reason in skipped if kind in reason]
         if found:
-            told.append(
+            entries.append(
                 f"::warning title={title}::" + _escaped(f"tests of clusters: {len(found)}", *found)
             )
-    return told
+    return entries
 
 
 def _escaped(*lines: str) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).parent / "cluster" / "fake_hosts"))
 
 import engines
-import second_engine
+import second_docker
 
 from kubedrill.system import shell
 
@@ -27,8 +27,8 @@ ENGINES: dict[str, engines.TestedEngine] = {
 def main(name: str = "", *command: str) -> int:
     if name not in ENGINES or not command:
         sys.exit(f"usage: beside.py {'|'.join(ENGINES)} COMMAND...")
-    with second_engine.started(ENGINES[name]) as engine:
-        return shell.attached(engine.command(*command))
+    with second_docker.started(ENGINES[name]) as second:
+        return shell.attached(second.command(*command))
 
 
 if __name__ == "__main__":

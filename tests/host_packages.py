@@ -20,7 +20,7 @@ FOR_STOCK_KERNEL = (
     Prerequisite("fakeroot", "keeps the owners of files", programs=("fakeroot",)),
     Prerequisite("e2fsprogs", "writes the disk", programs=("mke2fs",)),
 )
-FOR_SECOND_ENGINE = (
+FOR_SECOND_DOCKER = (
     Prerequisite("runc", "starts containers", programs=("runc",)),
     Prerequisite("iptables", "publishes their ports", programs=("iptables",)),
     Prerequisite("nftables", "is the firewall of Podman and of Docker 29", programs=("nft",)),

@@ -78,21 +78,21 @@ def missing(original: str, translation: str) -> list[str]:
             f"translated '{other.title}', line {other.line})"
         )
         problems += [
-            f"{where}: {said}" for said in _lines(one.code, other.code, "the line of code")
+            f"{where}: {problem}" for problem in _lines(one.code, other.code, "the line of code")
         ]
         problems += [
-            f"{where}: {said}" for said in _lines(one.rows, other.rows, "the row of a table")
+            f"{where}: {problem}" for problem in _lines(one.rows, other.rows, "the row of a table")
         ]
         # In order of the alphabet: in another language it may stand elsewhere in its sentence.
         problems += [
-            f"{where}: {said}"
-            for said in _lines(sorted(one.cells), sorted(other.cells), "a table's code")
+            f"{where}: {problem}"
+            for problem in _lines(sorted(one.cells), sorted(other.cells), "a table's code")
         ]
         lacks = sorted(set(one.commands) - set(other.commands))
         extra = sorted(set(other.commands) - set(one.commands))
         problems += [
-            f"{where}: {said}"
-            for said in _lines(sorted(one.figures), sorted(other.figures), "the figure")
+            f"{where}: {problem}"
+            for problem in _lines(sorted(one.figures), sorted(other.figures), "the figure")
         ]
         problems += [f"{where}: the translation lacks the command `{name}`" for name in lacks]
         problems += [f"{where}: only the translation has the command `{name}`" for name in extra]
@@ -100,7 +100,7 @@ def missing(original: str, translation: str) -> list[str]:
 
 
 def _headings(ours: Sequence[Section], theirs: Sequence[Section]) -> list[str]:
-    said = []
+    problems = []
     for number in range(max(len(ours), len(theirs))):
         mine = (
             f"{'#' * ours[number].level} {ours[number].title}" if number < len(ours) else "nothing"
@@ -110,15 +110,15 @@ def _headings(ours: Sequence[Section], theirs: Sequence[Section]) -> list[str]:
             if number < len(theirs)
             else "nothing"
         )
-        said.append(f"heading {number + 1}: '{mine}' is translated by '{yours}'")
-    return ["the headings differ in number or level; side by side:", *said]
+        problems.append(f"heading {number + 1}: '{mine}' is translated by '{yours}'")
+    return ["the headings differ in number or level; side by side:", *problems]
 
 
 def _lines(ours: Sequence[str], theirs: Sequence[str], what: str) -> list[str]:
-    said = []
+    problems = []
     for line in difflib.ndiff(ours, theirs):
         if line.startswith("- "):
-            said.append(f"the translation lacks {what} {line[2:].strip()!r}")
+            problems.append(f"the translation lacks {what} {line[2:].strip()!r}")
         elif line.startswith("+ "):
-            said.append(f"only the translation has {what} {line[2:].strip()!r}")
-    return said
+            problems.append(f"only the translation has {what} {line[2:].strip()!r}")
+    return problems

@@ -45,7 +45,7 @@ pytestmark = [
 def node(
     name: str, ready: bool | None = True, state: str = "running", **more: Any
 ) -> dict[str, Any]:
-    said = {
+    fields = {
         "name": f"lab-{name}",
         "ready": ready,
         "why": "because",
@@ -59,7 +59,7 @@ def node(
         "role": role,
         "address": "x",
         "state": state,
-        "node": {**said, **more},
+        "node": {**fields, **more},
     }
 
 
@@ -94,15 +94,15 @@ def event(reason: str, message: str = "", at: float = 1) -> dict[str, Any]:
 def control(
     answers: bool = True, why: str = "", lost: dict[str, str] | None = None
 ) -> dict[str, Any]:
-    said = {"answers": answers, "since": 1, "why": why}
-    servers = [{"node": f"lab-control-plane-{n}", **said, "answers": n < 3} for n in (1, 2, 3)]
+    fields = {"answers": answers, "since": 1, "why": why}
+    servers = [{"node": f"lab-control-plane-{n}", **fields, "answers": n < 3} for n in (1, 2, 3)]
     roles = ("follows", "leads", "no response")
     members = [
         {"node": f"lab-control-plane-{n}", "role": role, "term": 3, "size": 2**21, "problems": ""}
         for n, role in enumerate(roles, 1)
     ]
     return {
-        "api": said,
+        "api": fields,
         "servers": servers,
         "members": members,
         "etcd": "",
@@ -306,7 +306,7 @@ def test_a_change_is_shown_without_a_reload_and_what_stays_is_left_alone(
     assert "Killing" in text(page, "#events tr")[0]
 
 
-def test_the_lanes_and_the_story_of_a_running_drill(page: Chrome, hub: Hub) -> None:
+def test_the_lanes_and_the_event_log_of_a_running_drill(page: Chrome, hub: Hub) -> None:
     hub.publish("drill", drill())
     wait(page, "document.querySelectorAll('#lanes tr').length === 2")
     assert text(page, "#drill-title") == ["Drill ha-failover"]
@@ -336,7 +336,7 @@ def test_the_lanes_and_the_story_of_a_running_drill(page: Chrome, hub: Hub) -> N
     assert text(page, "#broken li") == []
 
 
-def test_a_silent_api_a_removed_cluster_and_an_ended_dashboard_are_said_so(
+def test_a_silent_api_a_removed_cluster_and_an_ended_dashboard_are_reported(
     page: Chrome, hub: Hub
 ) -> None:
     hub.publish("control", control(False, "refused"))

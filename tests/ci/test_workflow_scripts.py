@@ -39,7 +39,7 @@ def as_github_does(steps: Sequence[Any], step: str) -> list[str]:
     return ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", script(steps, step)]
 
 
-def stand_in(file: Path, text: str) -> None:
+def write_fake(file: Path, text: str) -> None:
     """Make a program of a shell script."""
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(f"#!/bin/sh\n{text}\n")
@@ -63,7 +63,7 @@ class TestRunDrills:
     """Failed fails the job, and inconclusive is a warning."""
 
     def run(self, folder: Path, status: int) -> Result:
-        stand_in(folder / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
+        write_fake(folder / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
         environment = {"JOB": "1.37-x", "RUNNER_TEMP": str(folder), "XDG_STATE_HOME": str(folder)}
         command = as_github_does(NIGHTLY["jobs"]["drill"]["steps"], "Run drills")
         return shell.run(command, env=environment, cwd=folder, check=False)
@@ -94,7 +94,7 @@ def test_the_first_drill_of_a_change(
     """Only busy cores make a warning of a drill without a verdict;
     if no cluster could be made there is no report.
     """
-    stand_in(tmp_path / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
+    write_fake(tmp_path / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
     if cause is not None:
         folder = tmp_path / "kubedrill" / "runs" / "20261201-hello"
         folder.mkdir(parents=True)
@@ -116,7 +116,7 @@ class TestHistory:
     """
 
     def run(self, folder: Path, curl: str) -> tuple[Result, Path]:
-        stand_in(folder / "bin" / "curl", f'echo "$@" >"{folder}/called"\n{curl}')
+        write_fake(folder / "bin" / "curl", f'echo "$@" >"{folder}/called"\n{curl}')
         environment = {
             "PATH": f"{folder}/bin:{os.environ['PATH']}",
             "XDG_STATE_HOME": str(folder / "state"),

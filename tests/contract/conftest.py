@@ -1,4 +1,4 @@
-"""The providers that the contract is put to: the fake, Docker's engine (marked `engine`),
+"""The providers that the contract is put to: the fake, Docker (marked `engine`),
 VMs (`vagrant`).
 """
 

@@ -93,11 +93,11 @@ class Place:
             if not names:
                 self.provider.drop_network(cluster)
         elif isinstance(self.provider, DockerProvider):
-            engine = Docker()
+            client = Docker()
             for name in names or [one.name for one in self.provider.nodes(cluster)]:
-                engine.remove_container(name)
+                client.remove_container(name)
             if not names:
-                engine.remove_network(labels.network(cluster))
+                client.remove_network(labels.network(cluster))
 
     def read_aside(self, node: str, where: str, path: str) -> str:
         """A file on the disk of a lost node, after `set_aside` said where that is."""
@@ -126,11 +126,11 @@ def booted(made: Node) -> None:
 
 
 def docker() -> tuple[Provider, str]:
-    """Docker's engine, and a node image for it."""
-    engine = Docker()
+    """Docker, and a node image for it."""
+    client = Docker()
     missing = frozenset(missing_docker_capabilities() or ())
-    return DockerProvider(engine, missing), build.ensure(
-        engine, versions.DEFAULT, missing, lambda _: None
+    return DockerProvider(client, missing), build.ensure(
+        client, versions.DEFAULT, missing, lambda _: None
     ).node_image
 
 

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.engine
 
 
 def docker_place() -> Iterator[Place]:
-    """Docker's engine.
+    """Docker.
 
     The connection to a VM is kept in any case, so that the other suite tests it.
     """
@@ -51,7 +51,7 @@ def steady(place: Place, home: str) -> Iterator[Node]:
 
 @pytest.fixture(scope="module")
 def apart() -> Iterator[Place]:
-    """The same engine, with ways of its own: those of the steady node are kept all the time."""
+    """The same Docker, with ways of its own: those of the steady node are kept all the time."""
     yield from docker_place()
 
 

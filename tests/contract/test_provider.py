@@ -331,7 +331,7 @@ class TestStates:
                 subject.run(["cat"], stdin=stdin)
             assert subject.name in str(caught.value)
 
-    def test_what_a_stopped_node_was_told_is_not_kept(self, subject: Node) -> None:
+    def test_what_a_stopped_node_was_sent_is_not_kept(self, subject: Node) -> None:
         subject.write([File("/var/lib/kubedrill/contract", "")])
         before = tar_names(subject.read_tree("/var/lib/kubedrill"))
         subject.stop()
@@ -432,10 +432,10 @@ class TestRemoval:
         assert {home, here, there} <= set(place.provider.clusters())
 
         place.provider.nodes(here)[1].kill()  # one that does not run is removed too
-        said = "\n".join(place.provider.remove_cluster(here))
+        output = "\n".join(place.provider.remove_cluster(here))
         for name in [*names, "network"]:
-            assert name in said
-        assert neighbour.name not in said
+            assert name in output
+        assert neighbour.name not in output
         assert here not in place.provider.clusters()
         assert place.provider.network(here) is None
         assert list(place.provider.nodes(here)) == []

@@ -300,7 +300,7 @@ class TestCheckpoints:
 
 
 class TestLostDisks:
-    """Somebody removed the computer of a node, and its disk is left."""
+    """Somebody removed the machine of a node, and its disk is left."""
 
     def test_it_is_known_and_kept(self, place: Place) -> None:
         provider = place.provider

@@ -1,4 +1,4 @@
-"""A real bash behind a socket, whose outputs come in the engine's frames:
+"""A real bash behind a socket, whose outputs come in Docker's frames:
 as a shell in a container is.
 """
 
@@ -17,7 +17,7 @@ from kubedrill.system import shell
 
 
 def frame(stream: int, data: bytes) -> bytes:
-    """As the engine sends it."""
+    """As Docker sends it."""
     return bytes([stream, 0, 0, 0]) + len(data).to_bytes(4, "big") + data
 
 

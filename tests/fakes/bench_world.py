@@ -59,9 +59,9 @@ class Place:
         assert more == {"check": False, "timeout": 3600}
         line = " ".join(words)
         self.commands.append(line)
-        said = self.broken(line) or self._kubedrill(words[0], words[1:], line)
+        result = self.broken(line) or self._kubedrill(words[0], words[1:], line)
         self.stolen += (self.clock - before) * self.taken
-        return said
+        return result
 
     def _kubedrill(self, task: str, words: Sequence[str], line: str) -> Result:
         flags = dict(zip(words[::2], words[1::2], strict=False)) if task in ("up", "down") else {}
@@ -119,8 +119,8 @@ class Place:
             clusters=lambda: list(self.clusters),
             check=lambda: None,
         )
-        engine = SimpleNamespace(info=lambda: {"ServerVersion": "20.10.24", "Driver": "overlay2"})
-        return SimpleNamespace(provider=provider, docker=engine, missing=frozenset())
+        docker = SimpleNamespace(info=lambda: {"ServerVersion": "20.10.24", "Driver": "overlay2"})
+        return SimpleNamespace(provider=provider, docker=docker, missing=frozenset())
 
     def fresh(self, folder: Path) -> UserCommands:
         return UserCommands(self.lab(), Console(), folder / "kubedrill-bench-test" / "kubeconfig")

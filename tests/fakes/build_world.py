@@ -45,7 +45,7 @@ class Machine:
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.engine = cast("Docker", self)
+        self.docker = cast("Docker", self)
         self.go, self.architecture = True, "amd64"
         # Releases in conda-forge's index. None: nobody may ask.
         self.conda: list[str] | None = []
@@ -58,7 +58,7 @@ class Machine:
             f"{what} failed", evidence=["404"]
         )
         self.got: list[str] = []
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.images: set[str] = set()
         self.stores: dict[str, store.Store] = {}
         self._suite = SUITE
@@ -110,10 +110,10 @@ class Machine:
             assert sites is not None, "asked the official sites"
             return sites
 
-        self.got, self.said = [], []
-        say = self.said.append
+        self.got, self.messages = [], []
+        say = self.messages.append
         return build.ensure(
-            self.engine, wanted, frozenset(), say, source, reachable=reachable, **more
+            self.docker, wanted, frozenset(), say, source, reachable=reachable, **more
         )
 
     def has_image(self, tag: str) -> bool:

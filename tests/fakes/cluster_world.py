@@ -9,7 +9,7 @@ import pytest
 from fake_host import FakeBuilds, QuickClock, use_fake_host
 from fake_kubernetes import FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.access import kubeconfig
@@ -27,7 +27,7 @@ class World:
         self.kubernetes = FakeKubernetes()
         self.provider = FakeProvider(script=self.kubernetes.script)
         self.api = FakeApi(self.kubernetes, self.provider)
-        self.docker = FakeEngine(self.provider)
+        self.docker = FakeDocker(self.provider)
         self.builds = FakeBuilds()
         self.clock = QuickClock()
         self.environment = Environment(self._connect, self.clock)
@@ -53,7 +53,7 @@ class World:
 
         self.kubernetes.answers = answer
 
-    def mended(self) -> None:
+    def clear_failures(self) -> None:
         self.kubernetes.answers = lambda _node, _call: None
         self.provider.events.clear()
 

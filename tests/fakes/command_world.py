@@ -19,7 +19,7 @@ import scaling_world
 from fake_host import STORE, attach_in
 from fake_kubernetes import OK, FakeApi
 from fake_node import Call, FakeNode
-from fake_provider import FakeEngine
+from fake_provider import FakeDocker
 
 from kubedrill.apps.rehearsal.install import site
 from kubedrill.bench import machine as bench_machine
@@ -294,7 +294,7 @@ class CommandMachine:
         attach_in(self._world.place.environment, patch)
         patch.setattr(build, "ensure", lambda *_, **__: self._world.builds.built)
         patch.setattr(build, "is_built", lambda *_, **__: True)
-        patch.setattr(FakeEngine, "has_image", lambda *_: False)
+        patch.setattr(FakeDocker, "has_image", lambda *_: False)
         patch.setattr(build, "upgrade_bundle", find_bundle)
         patch.setattr(build, "compiler_or_none", lambda: None)
         patch.setattr(components, "go_version", lambda: "go version go1.26.8 linux/amd64")
@@ -323,6 +323,6 @@ class CommandMachine:
             (measure, "prepare"),
             (doctor, "examine"),
             (Feed, "start"),
-            (FakeEngine, "remove_builders"),
+            (FakeDocker, "remove_builders"),
         ):
             self.end_at(owner, name)

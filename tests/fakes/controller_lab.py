@@ -45,11 +45,11 @@ class ControllerLab:
         self.containers = [ContainerRun(pod, "main", 0, 0, True) for pod in (DNS, FIRST, SECOND)]
         self.holder = "mirror-1"
         self.busy = ""
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.cuts: list[float] = []
         self.spans: list[Any] = []
         self.requirements: list[Requirement] = []
-        self.say = self.note = self.said.append
+        self.say = self.note = self.messages.append
         self.add_requirement = self.requirements.append
         self.controllers = ControllerDemands()
         self.cluster = SimpleNamespace(limit=lambda seconds: seconds)

@@ -125,9 +125,9 @@ class FakeKubernetes:
                 self.flannel.set()
                 return OK
             case ("kubectl", "delete", "node", name, *_):
-                said = f'node "{name}" deleted\n' if name in self.registered else ""
+                output = f'node "{name}" deleted\n' if name in self.registered else ""
                 self.registered.discard(name)
-                return Result(0, said, "")
+                return Result(0, output, "")
             case ("kubectl", "delete", "pods", *_):
                 return OK
             case ("kubectl", "patch" | "taint" | "annotate", *_):

@@ -310,16 +310,16 @@ def _number(name: str) -> int:
     return int(found.group(1)) if found else 0
 
 
-class FakeEngine(Docker):
-    """What Docker's engine says of the nodes of a FakeProvider."""
+class FakeDocker(Docker):
+    """What Docker says of the nodes of a FakeProvider."""
 
     def __init__(self, provider: FakeProvider) -> None:
         self._provider = provider
         self.host = FakeHost()
-        self.told: Mapping[str, Any] = {}
+        self.reported_info: Mapping[str, Any] = {}
 
     def info(self) -> Mapping[str, Any]:
-        return self.told
+        return self.reported_info
 
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         return []

@@ -1,4 +1,4 @@
-"""Commands of this computer that a test answers. Any other command fails the test."""
+"""Commands of this host that a test answers. Any other command fails the test."""
 
 from __future__ import annotations
 

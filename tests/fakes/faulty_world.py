@@ -52,11 +52,11 @@ class World:
         self.provider.events.clear()
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
-        said = (
+        result = (
             self.before(node, call) or stored_data.answer([], node, call) or node.command_line(call)
         )
-        if said is not None:
-            return said
+        if result is not None:
+            return result
         match call.argv:
             case ("kubectl", _, "get", "configmap", *_, "json"):
                 return Result(0, "{}", "")
@@ -103,7 +103,7 @@ class World:
 
         self.before = die
 
-    def mended(self) -> None:
+    def clear_failures(self) -> None:
         self.before = lambda _node, _call: None
 
     def later(self) -> Journal:

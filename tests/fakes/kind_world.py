@@ -1,4 +1,4 @@
-"""An engine and an API of a cluster of kind that live in memory."""
+"""A Docker daemon and an API of a cluster of kind that live in memory."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ const another = `no part of it`
 
 
 @dataclass
-class FakeEngine:
-    """An engine with the containers of one cluster of kind."""
+class FakeDocker:
+    """A Docker daemon with the containers of one cluster of kind."""
 
     there: list[str] = field(default_factory=list)
     rights_after: int = 0

@@ -281,8 +281,8 @@ class World:
         self.in_journal: list[tuple[str, int]] = []
         self.monitor = FakeMonitor()
         self.monitor.recorder = HistoryRecorder(cluster, self.clock.monotonic)
-        self.told: list[str] = []
-        self.narrator = Narrator(self.clock.monotonic, self.told.append)
+        self.messages: list[str] = []
+        self.narrator = Narrator(self.clock.monotonic, self.messages.append)
         self.lab = Lab(
             replace(cluster, slow=slow),
             cast(Monitor, self.monitor),
@@ -325,9 +325,9 @@ class World:
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
         """Answer a command: to stop a unit takes 1 s, to start it 2 s."""
-        said = self.broken(call)
-        if said is not None:
-            return said
+        result = self.broken(call)
+        if result is not None:
+            return result
         match call.argv:
             case ("systemctl", "stop", _):
                 self.in_journal.append((node.name, len(self.journal.read()[0])))

@@ -161,13 +161,13 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()
-        told = 0
+        sent = 0
         while True:
             with self.place.lock:
                 self.place.lock.wait_for(
-                    lambda told=told: self.place.watching and len(self.place.events) > told, 30
+                    lambda sent=sent: self.place.watching and len(self.place.events) > sent, 30
                 )
-                events, told = self.place.events[told:], len(self.place.events)
+                events, sent = self.place.events[sent:], len(self.place.events)
             for event in events:
                 # In two chunks, as a proxy may cut it.
                 for part in (event[:10], event[10:]):

@@ -28,7 +28,7 @@ class FakeLogin(Login):
 
     def __init__(self, answer: Callable[[str], Result | None] = lambda _: None) -> None:
         super().__init__("shop", SERVER, KUBECONFIG, (Path("/config"),))
-        self.__dict__.update(answer=answer, told=[])
+        self.__dict__.update(answer=answer, calls=[])
 
     def kubectl(
         self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
@@ -36,18 +36,18 @@ class FakeLogin(Login):
         """Keep a line and what it was given."""
         line = " ".join(arguments)
         programs.check(("kubectl", *arguments))
-        self.__dict__["told"].append((line, stdin or ""))
-        said: Result = self.__dict__["answer"](line) or Result(0, "", "")
-        if check and said.status:
-            raise CommandFailed(f"kubectl {line}", said.status, said.output, "this machine")
-        return said
+        self.__dict__["calls"].append((line, stdin or ""))
+        result: Result = self.__dict__["answer"](line) or Result(0, "", "")
+        if check and result.status:
+            raise CommandFailed(f"kubectl {line}", result.status, result.output, "this machine")
+        return result
 
     def lines(self) -> list[str]:
-        return [line for line, _ in self.__dict__["told"]]
+        return [line for line, _ in self.__dict__["calls"]]
 
     def given(self, line: str) -> str:
         """What kubectl got on its standard input."""
-        return next(stdin for told, stdin in self.__dict__["told"] if told == line)
+        return next(stdin for called, stdin in self.__dict__["calls"] if called == line)
 
 
 def foreign(

@@ -69,9 +69,9 @@ class World:
         self.secrets: list[dict[str, object]] = []
 
     def answer(self, _node: FakeNode, call: Call) -> Result | None:
-        said = self.broken(call)
-        if said is not None:
-            return said
+        result = self.broken(call)
+        if result is not None:
+            return result
         match call.argv:
             case ("systemctl", "stop" | "start" as do, _):
                 self.stopped = do == "stop"
@@ -226,7 +226,7 @@ class FakeKube:
 
 @pytest.fixture
 def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
-    """A healthy cluster, on a computer of which it is not known how busy it is."""
+    """A healthy cluster, on a host of which it is not known how busy it is."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     return World()
 
@@ -241,7 +241,7 @@ def good(lab: Lab) -> None:
     lab.require("no write is lost", True, "0 lost")
 
 
-def engine_gone(call: Call) -> Result | None:
+def docker_gone(call: Call) -> Result | None:
     """Let no unit be started again."""
     if call.line == "systemctl start kubelet":
         raise KubedrillError("Docker is gone")

@@ -174,7 +174,7 @@ class RunbookWorld:
         silent_probes: the probes that get no response.
         tools: for `RunbookCheck` and the like. They build and download nothing.
         api_client: the class of the API's clients.
-        said: the event log of `create_lab`.
+        messages: the event log of `create_lab`.
     """
 
     def __init__(self, world: World, directory: Path) -> None:
@@ -199,7 +199,7 @@ class RunbookWorld:
         self.docker = FakeDocker()
         self.upgrade = UPGRADE
         self.shown: list[str] = []
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.silent_probes: set[str] = set()
         self.api_client: Callable[..., FakeApi] = FakeApi
         self.tools = RunbookTools(
@@ -293,7 +293,7 @@ class RunbookWorld:
         monitor = self.world.parts.monitor(
             cluster, "a-drill-1", now, 0, self._directory, None, None
         )
-        narrator = Narrator(now, self.said.append, lambda: None)
+        narrator = Narrator(now, self.messages.append, lambda: None)
         return Lab(cluster, monitor, Journal.of("lab"), narrator, now)
 
     def monotonic(self) -> float:

@@ -11,7 +11,7 @@ import pytest
 from fake_host import FakeBuilds, QuickClock, use_fake_host
 from fake_kubernetes import OK, FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cluster.config.spec import load_mapping
 from kubedrill.cluster.kube.components import loadbalancer
@@ -42,7 +42,7 @@ class World:
         self.builds = FakeBuilds()
         self.clock = QuickClock()
         environment = Environment(self.connect, self.clock)
-        docker = FakeEngine(self.provider)
+        docker = FakeDocker(self.provider)
         self.place = Platform(docker, self.provider, frozenset(), environment, self.builds)
         self.fails = ""
         self.process, self.reloading = 54, 0

@@ -133,7 +133,7 @@ class ScriptedCluster:
         never_ready: texts of expectations that do not come true.
         statuses: by the name of a workload or a Job, the status that its pods or the Job get.
         operator: returns the objects that an operator creates for an applied one.
-        said: the lines of the event log.
+        messages: the lines of the event log.
         scripts: each script that ran on a node, with its undo.
         shell_scripts: each node with a script that it ran without an undo.
         undo_scripts: each script that ran as an undo, with how many objects were removed by then.
@@ -158,7 +158,7 @@ class ScriptedCluster:
         lookup_error: what kubectl says when it is asked whether objects exist.
         meanwhile: called whenever time is about to pass.
         acted_at: the time of each change and each fault.
-        removed_when_said: for each line of the event log, the objects removed before it.
+        removed_at_message: for each line of the event log, the objects removed before it.
         removed_when_run: for each script on a node, the objects removed before it.
     """
 
@@ -179,7 +179,7 @@ class ScriptedCluster:
         self.zones = {"worker-1": "a", "worker-2": "b", "worker-3": "c"}
         self.statuses: dict[str, Item] = {}
         self.operator: Callable[[Item], list[Item]] = lambda _: []
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.watched: list[tuple[str, str]] = []
         self.scripts: list[tuple[str, str]] = []
         self.undo_scripts: list[tuple[str, int]] = []
@@ -205,7 +205,7 @@ class ScriptedCluster:
         self.lookup_error = ""
         self.meanwhile: Callable[[], None] = lambda: None
         self.acted_at: list[float] = []
-        self.removed_when_said: dict[str, list[str]] = {}
+        self.removed_at_message: dict[str, list[str]] = {}
         self.removed_when_run: dict[str, list[str]] = {}
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
@@ -321,7 +321,7 @@ class ScriptedCluster:
         self._frozen: set[str] = set()
         self._lost: set[str] = set()
         self._history = pod_history.PodHistory()
-        self._told: dict[str, Item] = {}
+        self._reported: dict[str, Item] = {}
         self.spans: list[Any] = []
         self._down = ""
         self._probed: dict[str, Item] = {}
@@ -353,7 +353,7 @@ class ScriptedCluster:
         yield from ()
 
     def _feed_history(self, history: pod_history.PodHistory) -> None:
-        self._history, self._told = history, {}
+        self._history, self._reported = history, {}
         self._tell_of_pods()
         self._history.process_event(
             {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now()
@@ -361,8 +361,8 @@ class ScriptedCluster:
 
     def _tell_of_pods(self) -> None:
         present = {pod["metadata"]["uid"]: pod for pod in self._of_kind("Pod") if "status" in pod}
-        for uid in present.keys() ^ self._told.keys():
-            pod = json.loads(json.dumps(present.get(uid) or self._told[uid]))
+        for uid in present.keys() ^ self._reported.keys():
+            pod = json.loads(json.dumps(present.get(uid) or self._reported[uid]))
             pod["metadata"]["resourceVersion"] = "1"
             if uid not in present:
                 ended = {
@@ -375,7 +375,7 @@ class ScriptedCluster:
             self._history.process_event(
                 {"type": "ADDED" if uid in present else "DELETED", "object": pod}, self.now()
             )
-        self._told = present
+        self._reported = present
 
     # Kubernetes
 
@@ -717,8 +717,8 @@ class ScriptedCluster:
         self.requirements.append(Requirement(text, measured, ok))
 
     def say(self, text: str) -> None:
-        self.said.append(text)
-        self.removed_when_said[text] = self.removed[:]
+        self.messages.append(text)
+        self.removed_at_message[text] = self.removed[:]
 
     def change(self, text: str) -> None:
         self.acted_at.append(self.now())

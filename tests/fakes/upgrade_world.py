@@ -63,7 +63,7 @@ class Etcd:
     which takes it some looks.
 
     Args:
-        names: of their computers.
+        names: of their hosts.
     """
 
     def __init__(self, names: list[str]) -> None:
@@ -84,7 +84,7 @@ class Etcd:
         self.kubelets[name] = AFTER
 
     def look(self, name: str) -> Result:
-        """What a computer answers."""
+        """What a host answers."""
         for one in list(self._looks):
             self._looks[one] += 1
             self.containers[one] = "0a" if self._looks[one] <= self.lingers else ""
@@ -102,7 +102,7 @@ class Etcd:
 
 
 class Asked:
-    """Docker's engine, as far as it is asked which feature gates the new version refuses.
+    """Docker, as far as it is asked which feature gates the new version refuses.
 
     Args:
         refuses: {question: answer}.

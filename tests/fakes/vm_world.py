@@ -32,7 +32,7 @@ class World:
         self.home = folder / "vagrant"
         self.vms: dict[str, State] = {}
         self.networks: dict[str, bool] = {}
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.answers: dict[str, Result] = {}
         self.reachable = True
         self.shuts_down = True
@@ -125,7 +125,7 @@ class FakeVirsh:
         copy.write_bytes(file.read_bytes())
 
     def release_directory(self, directory: Path) -> None:
-        self.world.said.append(f"release {directory.name}")
+        self.world.messages.append(f"release {directory.name}")
 
     def restore_disk(self, domain: str, copy: Path) -> None:
         assert self.state(domain) == "stopped"
@@ -158,7 +158,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         """Vagrant of that world."""
 
         def __init__(self, folder: Path, provider: str) -> None:
-            made.said.append(f"Vagrant with {provider}")
+            made.messages.append(f"Vagrant with {provider}")
 
         def up(self, name: str) -> None:
             made.importing(name)
@@ -169,7 +169,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
                 raise KubedrillError("Vagrant could not do it")
 
         def destroy(self, name: str) -> None:
-            made.said.append(f"destroy {name}")
+            made.messages.append(f"destroy {name}")
             made.vms.pop(f"kubedrill-{name}", None)
 
     class FakeSsh:
@@ -183,7 +183,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         ) -> Result:
             if not made.reachable:
                 raise Unreachable("it does not respond", evidence=["No route to host"])
-            made.said.append(" ".join(argv))
+            made.messages.append(" ".join(argv))
             if argv[-1] == "poweroff" and made.shuts_down:
                 made.vms["kubedrill-lab-worker-1"] = "stopped"
             program = argv[3] if argv[0] == "timeout" else argv[0]
@@ -201,16 +201,16 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
                             f"{member.mode:o} {opened.read().decode()}"
                         )
             else:
-                made.said.append(argv[-1])
+                made.messages.append(argv[-1])
             return made.answers.get("copy", Result(0, "", ""))
 
         def copy_out(self, argv: Sequence[str], sink: Path, timeout: float | None = None) -> Result:
-            made.said.append(" ".join(argv))
+            made.messages.append(" ".join(argv))
             sink.write_bytes(b"a tar")
             return made.answers.get("tar", Result(0, "", ""))
 
         def disconnect(self) -> None:
-            made.said.append(f"forget {self.address}")
+            made.messages.append(f"forget {self.address}")
 
         def terminal(self, argv: Sequence[str], environment: Mapping[str, str]) -> list[str]:
             return ["ssh", self.address, *argv, *environment]

@@ -12,7 +12,7 @@ import pytest
 from fake_host import QuickClock
 from fake_kubernetes import ADMIN
 from fake_node import FakeNode, Stored
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.client import (
@@ -58,7 +58,7 @@ class World:
         self.api = Api(self)
         self.clock = QuickClock()
         environment = Environment(self.api.connect, self.clock)
-        self.platform = Platform(FakeEngine(self.provider), self.provider, frozenset(), environment)
+        self.platform = Platform(FakeDocker(self.provider), self.provider, frozenset(), environment)
         self.provider.events.clear()
 
     @property
@@ -73,14 +73,14 @@ class World:
         return {node.state() for node in self.nodes}
 
     def happened(self, *kinds: str) -> list[tuple[str, str]]:
-        """What was done to computers, and to which."""
+        """What was done to nodes, and to which."""
         return [
             (event[0], event[1].removeprefix("lab-"))
             for event in self.provider.events
             if event[0] in kinds
         ]
 
-    def told(self) -> HealthSnapshot:
+    def read_health(self) -> HealthSnapshot:
         if self.seen is None:
             raise ApiUnavailable("connection refused")
         return self.seen
@@ -121,29 +121,29 @@ class Api:
         return self
 
     def readyz(self) -> str:
-        self._world.told()
+        self._world.read_health()
         return "ok"
 
     def cluster(self) -> ClusterSnapshot:
-        return self._world.told().cluster
+        return self._world.read_health().cluster
 
     def nodes(self) -> Sequence[NodeSnapshot]:
         return self.cluster().nodes
 
     def heartbeats(self) -> Mapping[str, float]:
-        return self._world.told().heartbeats
+        return self._world.read_health().heartbeats
 
     def leaders(self) -> Mapping[str, float]:
-        return self._world.told().leaders
+        return self._world.read_health().leaders
 
     def events(self, _namespace: str) -> tuple[()]:
         return ()
 
     def pods(self, namespace: str) -> tuple[PodSnapshot, ...]:
-        return tuple(pod for pod in self._world.told().pods if pod.namespace == namespace)
+        return tuple(pod for pod in self._world.read_health().pods if pod.namespace == namespace)
 
     def items(self, path: str, patience: float = 1) -> list[dict[str, Any]]:
-        self._world.told()
+        self._world.read_health()
         return self._world.objects.get(path, [])
 
 

@@ -88,10 +88,10 @@ def _base(processor: Processor, say: Callable[[str], None]) -> Path:
 
 def main(base: Path) -> None:
     """Give Docker the base under the name that kubedrill looks for, and build the rest."""
-    engine = Docker()
-    engine.import_image(base, node_image.rootfs_image(_SUITE))
+    docker = Docker()
+    docker.import_image(base, node_image.rootfs_image(_SUITE))
     missing = frozenset(capabilities.missing_docker_capabilities() or ())
-    build.ensure(engine, KUBERNETES, missing, print, build.MODULES)
+    build.ensure(docker, KUBERNETES, missing, print, build.MODULES)
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-import other_computer
+import other_host
 
 from kubedrill.system import shell
 
@@ -20,9 +20,9 @@ _AS_USER = ("/usr/bin/setpriv", "--reuid=user", "--regid=user", "--init-groups")
 
 def main(words: list[str]) -> int:
     """Print what the command prints, and return its exit status."""
-    with tempfile.TemporaryDirectory() as home, other_computer.made(Path(home)) as client:
+    with tempfile.TemporaryDirectory() as home, other_host.made(Path(home)) as client:
         shutil.chown(home, "user")
-        if routes := shell.run(["ip", "-netns", other_computer.NAME, "route"]).stdout:
+        if routes := shell.run(["ip", "-netns", other_host.NAME, "route"]).stdout:
             sys.exit(f"this network must have no route to any container:\n{routes}")
         result = client.run(
             *_AS_USER, sys.executable, "-m", "invoke", *words, check=False, timeout=540

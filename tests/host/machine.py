@@ -243,11 +243,11 @@ def booted(
 
 def _try_login(host: Host) -> Result:
     if (status := host.emulator()) is not None:
-        said = [
+        lines = [
             line for name in ("console.log", "qemu.log") for line in _end_of(host.directory / name)
         ]
         raise KubedrillError(
-            f"QEMU ended with status {status} while the host booted", evidence=said
+            f"QEMU ended with status {status} while the host booted", evidence=lines
         )
     ssh, *rest = host.login("root")
     return shell.run([ssh, "-o", "ConnectTimeout=20", *rest, "true"], check=False)

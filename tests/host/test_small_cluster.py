@@ -68,9 +68,9 @@ class Lab:
         succeeded = ["wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s", *all_pods]
         if kubectl(self.host, there, *succeeded, check=False).status != 0:
             pytest.fail(kubectl(self.host, there, "describe", *all_pods).stdout, pytrace=False)
-        said = "".join(kubectl(self.host, there, "logs", pod).stdout for pod in all_pods)
+        logs = "".join(kubectl(self.host, there, "logs", pod).stdout for pod in all_pods)
         kubectl(self.host, there, "delete", *all_pods)
-        return said
+        return logs
 
 
 def read_sysctls(host: Host) -> dict[str, str]:

@@ -117,8 +117,10 @@ def test_pytest_collects_its_drills(environment: Path, shipped: Path) -> None:
         "no:cacheprovider",
         "-q",
     ]
-    said = shell.run([*pytest_here, str(shipped / "scenarios")], cwd=Path("/"), timeout=120).stdout
-    assert "ha-failover" in said
+    output = shell.run(
+        [*pytest_here, str(shipped / "scenarios")], cwd=Path("/"), timeout=120
+    ).stdout
+    assert "ha-failover" in output
     assert not (shipped / ".pytest_cache").exists()
 
 
@@ -133,9 +135,9 @@ def test_copied_drills_are_collected(environment: Path, tmp_path: Path) -> None:
         "no:cacheprovider",
         "-q",
     ]
-    said = shell.run([*pytest_here, "scenarios"], cwd=tmp_path, timeout=120).stdout
-    assert "scenarios/ha_failover.py::ha-failover" in said
-    assert "42 tests collected" in said
+    output = shell.run([*pytest_here, "scenarios"], cwd=tmp_path, timeout=120).stdout
+    assert "scenarios/ha_failover.py::ha-failover" in output
+    assert "42 tests collected" in output
 
 
 def test_copied_drills_run_beside_its_own(environment: Path, tmp_path: Path) -> None:
@@ -164,10 +166,10 @@ class TestWhatToDoNamesIt:
             words = ["-m", "pytest", "-p", "no:cacheprovider", str(shipped / "scenarios")]
             words += ["--drill=hello", "--drill-cluster=nowhere"]
         nothing = {"DOCKER_HOST": f"unix://{tmp_path}/none", "XDG_STATE_HOME": str(tmp_path)}
-        said = run(environment, *words, status=3, program=called, **nothing)
-        assert "no usable cluster" in said
-        assert "run: kubedrill setup" in said
-        assert "invoke " not in said
+        output = run(environment, *words, status=3, program=called, **nothing)
+        assert "no usable cluster" in output
+        assert "run: kubedrill setup" in output
+        assert "invoke " not in output
 
     def test_on_the_dashboard(self, environment: Path) -> None:
         code = (
@@ -241,10 +243,10 @@ def test_what_lies_beside_the_package_in_a_checkout(shipped: Path, name: str) ->
 
 def test_its_versions(environment: Path) -> None:
     code = "from kubedrill.cluster.config import versions; print(*versions.kubernetes_minors())"
-    said = shell.run(
+    result = shell.run(
         [str(environment / "bin" / "python"), "-c", code], cwd=Path("/")
     ).stdout.split()
-    assert said == list(versions.kubernetes_minors())
+    assert result == list(versions.kubernetes_minors())
 
 
 @pytest.mark.parametrize(

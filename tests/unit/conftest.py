@@ -50,7 +50,7 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
             "XDG_STATE_HOME",
         ):
             patch.delenv(variable, raising=False)
-        # A task that a test runs by mistake must not find this computer's clusters.
+        # A task that a test runs by mistake must not find this host's clusters.
         patch.setenv("DOCKER_HOST", f"unix://{nobodys_home}/docker.sock")
         yield
 

@@ -1,4 +1,4 @@
-"""A cluster whose etcd has computers of its own: what it is made of, that it stops and starts,
+"""A cluster whose etcd has hosts of its own: what it is made of, that it stops and starts,
 and drills of etcd.
 """
 
@@ -67,7 +67,7 @@ def test_a_lost_member_is_replaced(lab: Cluster, lost: str) -> None:
     lose_and_replace(lab, lost)
 
 
-def test_a_lost_computer_is_replaced(lab: Cluster, place: Platform, console: Console) -> None:
+def test_a_lost_node_is_replaced(lab: Cluster, place: Platform, console: Console) -> None:
     """The first one, from which control planes got their certificates."""
     before = kubectl(lab, "get", "namespaces", "-o", "name").stdout
     lab.node("etcd-1").remove()

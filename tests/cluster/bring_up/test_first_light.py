@@ -77,7 +77,7 @@ MOVING = (
 
 
 def sysctls() -> dict[str, str]:
-    """The settings of this computer's kernel that have no namespace."""
+    """The settings of this host's kernel that have no namespace."""
     base = Path("/proc/sys")
     files = [
         file
@@ -220,7 +220,7 @@ def test_a_pod_reaches_the_api_and_finds_names(lab: Cluster, api: Kube) -> None:
     assert host == lab.node("worker-1").address.rpartition(".")[0] + ".1"
     until(  # on a busy machine CoreDNS may have started before it got the name
         lambda: in_pod(lab, pod, "dig +short host.kubedrill.internal").stdout,
-        lambda said: (said.split() == [host], said),
+        lambda output: (output.split() == [host], output),
         within=150,
         what="the name of the host",
     )
@@ -249,7 +249,7 @@ def test_two_at_once_on_one_name(lab: Cluster, place: Platform, console: Console
         up.up(place, lab.spec, console)
 
 
-def test_an_image_of_the_engine_is_loaded_into_every_node(
+def test_an_image_of_docker_is_loaded_into_every_node(
     lab: Cluster, place: Platform, api: Kube, tmp_path: Path
 ) -> None:
     image = f"kubedrill.local/loaded:{lab.spec.name}"
@@ -328,7 +328,7 @@ def _having(lab: Cluster, image: str) -> list[str]:
     return [node.name.removeprefix(f"{lab.spec.name}-") for node in nodes]
 
 
-def test_what_cannot_be_loaded_is_said(lab: Cluster, place: Platform, tmp_path: Path) -> None:
+def test_what_cannot_be_loaded_is_reported(lab: Cluster, place: Platform, tmp_path: Path) -> None:
     with pytest.raises(NotFound, match="nobody/knows:it"):
         load.load(place.docker, "nobody/knows:it", lab.nodes)
     (tmp_path / "no.tar").write_text("no archive")
@@ -448,8 +448,8 @@ def _content(made: Mapping[str, Any]) -> dict[str, Any]:
     and defaults.
     """
     added = {"metadata", "preemptionPolicy", *(["rules"] if made.get("aggregationRule") else [])}
-    told = {key: made["metadata"].get(key) for key in ("labels", "annotations")}
-    return {"metadata": told, **{key: value for key, value in made.items() if key not in added}}
+    metadata = {key: made["metadata"].get(key) for key in ("labels", "annotations")}
+    return {"metadata": metadata, **{key: value for key, value in made.items() if key not in added}}
 
 
 def _all_ready(lab: Cluster, api: Kube) -> None:

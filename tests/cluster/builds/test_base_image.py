@@ -108,7 +108,7 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 
     For the rest of the module, it is the one that was built.
     """
-    folder, engine, seen = tmp_path_factory.mktemp("base"), place.docker, []
+    folder, docker, seen = tmp_path_factory.mktemp("base"), place.docker, []
     with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as undo:
         with (
             _registry(folder) as address,
@@ -116,12 +116,12 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
             pytest.MonkeyPatch.context() as first,
         ):
             name = f"{address}/debian:bookworm"
-            engine.import_image(minimal_images.debian("bookworm"), name)
+            docker.import_image(minimal_images.debian("bookworm"), name)
             try:
-                pushed = engine.push(name)
+                pushed = docker.push(name)
             finally:
-                engine.remove_image(name)
-            undo.callback(engine.remove_image, f"{address}/debian@{pushed}")
+                docker.remove_image(name)
+            undo.callback(docker.remove_image, f"{address}/debian@{pushed}")
             ubuntu = replace(base_images.UBUNTU, image=f"{address}/ubuntu:24.04")
             patch.setattr(base_images, "BASES", (ubuntu, replace(base_images.DEBIAN, image=name)))
             (folder / "apt.conf").write_text(
@@ -143,8 +143,8 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
                 )
             tar = rootfs.build(suite, print)
             undo.callback(tar.unlink)
-            undo.callback(engine.remove_image, node_image.rootfs_image(suite))
-            assert not engine.has_image(name), "a pull by tag could replace a user's image"
+            undo.callback(docker.remove_image, node_image.rootfs_image(suite))
+            assert not docker.has_image(name), "a pull by tag could replace a user's image"
         yield Made(suite, tar, pushed, seen)
 
 

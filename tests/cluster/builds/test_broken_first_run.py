@@ -100,7 +100,7 @@ class FirstRun(Console):
         """Return the lines that announce a fallback."""
         return [found for line in self.lines if (found := _INSTEAD.fullmatch(line))]
 
-    def said_once(self, instead: str, why: str, logged: str) -> None:
+    def assert_reported_once(self, instead: str, why: str, logged: str) -> None:
         """Check that one line names the fallback and the failure, and that its log has details."""
         assert len(self.fallbacks()) == 1, self.lines
         (line,) = self.fallbacks()
@@ -124,17 +124,17 @@ def world(
     tmp_path_factory: pytest.TempPathFactory,
     user_config: Path,
 ) -> Iterator[World]:
-    engine, root, sites = place.docker, tmp_path_factory.mktemp("sites"), official_sites.Sites()
-    build.ensure(engine, VERSION, place.missing, print, build.CONDA_FORGE)
-    official_sites.make(root, engine, VERSION)
+    docker, root, sites = place.docker, tmp_path_factory.mktemp("sites"), official_sites.Sites()
+    build.ensure(docker, VERSION, place.missing, print, build.CONDA_FORGE)
+    official_sites.make(root, docker, VERSION)
     suite = rootfs.choose()
-    with_shell = store.collect(engine, node_image.rootfs_image(suite), ["sh", "grep", "rm"])
+    with_shell = store.collect(docker, node_image.rootfs_image(suite), ["sh", "grep", "rm"])
     # Containers reach this machine on Docker's bridge. Docker itself allows HTTP on loopback.
     (bridge,) = json.loads(shell.run(["ip", "-json", "-4", "address", "show", "docker0"]).stdout)
     with (
         official_sites.served(root, bridge["addr_info"][0]["local"], sites=sites) as mirror,
         official_sites.served(root, "127.0.0.1", sites=sites) as hub,
-        hidden_builds.hidden(engine, tmp_path_factory.mktemp("cache")),
+        hidden_builds.hidden(docker, tmp_path_factory.mktemp("cache")),
         pytest.MonkeyPatch.context() as patch,
     ):
         patch.setenv(official_downloads.MIRROR, mirror)
@@ -228,13 +228,13 @@ def test_a_broken_base_leads_to_debians_image(
     listed = run.ends_with("packages on Debian's image")
     assert nameless_images() <= before
     assert parts.origin(listed, parts.KUBERNETES) == parts.OFFICIAL
-    run.said_once(f"packages on {world.hub}/library/debian:bookworm", why, logged)
+    run.assert_reported_once(f"packages on {world.hub}/library/debian:bookworm", why, logged)
 
 
 def test_a_missing_file_leads_to_conda_forge(run: FirstRun) -> None:
     run.world.sites.statuses["/crictl-"] = 404
     run.ends_with_conda_forge()
-    run.said_once("conda-forge", "could not be fetched", "404")
+    run.assert_reported_once("conda-forge", "could not be fetched", "404")
 
 
 def test_a_wrong_checksum_leads_to_conda_forge(run: FirstRun) -> None:
@@ -243,13 +243,13 @@ def test_a_wrong_checksum_leads_to_conda_forge(run: FirstRun) -> None:
     wrong.parent.mkdir(parents=True)
     wrong.write_text("0" * 64)
     run.ends_with_conda_forge()
-    run.said_once("conda-forge", "could not verify", "kubeadm: FAILED")
+    run.assert_reported_once("conda-forge", "could not verify", "kubeadm: FAILED")
 
 
 def test_a_download_that_always_breaks_off_leads_to_conda_forge(run: FirstRun) -> None:
     run.world.sites.always_cut.add("/runc.")
     run.ends_with_conda_forge()
-    run.said_once("conda-forge", "could not fetch", "curl: (18)")
+    run.assert_reported_once("conda-forge", "could not fetch", "curl: (18)")
 
 
 def test_broken_bases_and_sites_lead_to_this_machines_build(
@@ -277,14 +277,14 @@ def test_a_named_source_does_not_fall_back(run: FirstRun) -> None:
 def test_a_refused_pull_leads_to_conda_forge(run: FirstRun) -> None:
     run.world.sites.statuses["/kube-scheduler/blobs/"] = 403
     run.ends_with_conda_forge()
-    run.said_once("conda-forge", "could not pull registry.k8s.io/kube-scheduler", "403")
+    run.assert_reported_once("conda-forge", "could not pull registry.k8s.io/kube-scheduler", "403")
 
 
 def test_a_containerd_that_does_not_start_leads_to_conda_forge(run: FirstRun) -> None:
     texts = dict.fromkeys(("containerd", "containerd-shim-runc-v2", "ctr"), _EXITS)
     official_sites.write_containerd(run.folder, run.files(texts))
     run.ends_with_conda_forge()
-    run.said_once("conda-forge", "GLIBC_2.99", "could not be filled")
+    run.assert_reported_once("conda-forge", "GLIBC_2.99", "could not be filled")
 
 
 def test_docker_hubs_rate_limit_leads_to_a_compiled_provisioner(run: FirstRun) -> None:
@@ -292,7 +292,7 @@ def test_docker_hubs_rate_limit_leads_to_a_compiled_provisioner(run: FirstRun) -
     listed = run.up()
     compiled = {part.name for part in listed if part.origin == parts.COMPILED}
     assert compiled == {parts.VOLUMES, parts.OWN, parts.POLICIES, parts.PROXY}
-    run.said_once(f"packages with {parts.VOLUMES}", "could not pull docker.io/", "429")
+    run.assert_reported_once(f"packages with {parts.VOLUMES}", "could not pull docker.io/", "429")
 
 
 def test_a_build_whose_first_cluster_fails_is_not_taken_again(run: FirstRun) -> None:

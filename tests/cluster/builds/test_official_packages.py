@@ -72,7 +72,7 @@ def source(
     official_sites.publish(folder / "sites", oci.Image(LATER, {"/hello": hello}, ["/hello"]))
     relative = oci.Image(RELATIVE, {"/hello": hello}, ["/hello"])
     official_sites.publish(folder / "sites", relative, official_sites.distroless("12.12"))
-    # Containers reach this machine at the address that the engine's own bridge has here.
+    # Containers reach this machine at the address that Docker's own bridge has here.
     (bridge,) = json.loads(shell.run(["ip", "-json", "-4", "address", "show", "docker0"]).stdout)
     address = bridge["addr_info"][0]["local"]
     with (

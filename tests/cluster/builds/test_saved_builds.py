@@ -64,7 +64,7 @@ LIST_FILES = "tar --create --file /listing.tar --sort=name --xattrs --xattrs-inc
 
 
 @pytest.fixture(scope="module")
-def engine(place: Platform) -> Docker:
+def docker(place: Platform) -> Docker:
     return place.docker
 
 
@@ -103,7 +103,7 @@ def registry(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterat
 
 
 def in_store(
-    engine: Docker, image: str, volume: str, script: str, given: bytes = b"", fetch: str = ""
+    docker: Docker, image: str, volume: str, script: str, given: bytes = b"", fetch: str = ""
 ) -> bytes:
     """Run a script in a volume, and return a tar of `fetch`.
 
@@ -112,7 +112,7 @@ def in_store(
     Args:
         given: the content of /attributes.tar.
     """
-    result, fetched = engine.run_once(
+    result, fetched = docker.run_once(
         image,
         ["bash", "-ec", f"cd /store\n{script}"],
         host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
@@ -141,18 +141,18 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
     """A build with a few programs of a real node, odd files in its store,
     and secrets where builds leave them.
     """
-    engine, directory = place.docker, tmp_path_factory.mktemp("tiny")
+    docker, directory = place.docker, tmp_path_factory.mktemp("tiny")
     node = next(
         (
             tag
-            for one in engine.images()
+            for one in docker.images()
             for tag in one["RepoTags"] or ()
             if "kubedrill/node:" in tag
         ),
         "",
     )
-    node = node or build.ensure(engine, versions.DEFAULT, place.missing, print).node_image
-    (directory / "files.tar").write_bytes(store.collect(engine, node, PROGRAMS))
+    node = node or build.ensure(docker, versions.DEFAULT, place.missing, print).node_image
+    (directory / "files.tar").write_bytes(store.collect(docker, node, PROGRAMS))
     texts = {
         "etc/apt/sources.list": f"deb https://me:{SECRET}@mirror.example/debian bookworm main\n",
         "etc/apt/apt.conf.d/proxy": f'Acquire::http::Proxy "http://me:{SECRET}@proxy.example";\n',
@@ -166,45 +166,45 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
         f"kubedrill-test/tiny:{os.getpid()}", f"kubedrill-test-tiny-{os.getpid()}"
     )
     try:
-        engine.import_configured(
+        docker.import_configured(
             directory / "files.tar", made.node_image, [f"ENV https_proxy=me:{SECRET}@proxy"]
         )
-        engine.create_volume(made.store.volume, {})
-        in_store(engine, node, made.store.volume, ODD_FILES, files_with_attributes())
+        docker.create_volume(made.store.volume, {})
+        in_store(docker, node, made.store.volume, ODD_FILES, files_with_attributes())
         yield made
     finally:
-        engine.remove_volume(made.store.volume)
-        engine.remove_image(made.node_image)
+        docker.remove_volume(made.store.volume)
+        docker.remove_image(made.node_image)
 
 
 @pytest.fixture(autouse=True)
-def _empty_cache(engine: Docker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def _empty_cache(docker: Docker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Each test is a user who has nothing. What the user has loaded is removed afterwards."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(saving, "_find_compiled_components", dict)
     yield
     for one in loaded.list_builds():
-        engine.remove_volume(one.built().store.volume)
-        engine.remove_image(one.built().node_image)
+        docker.remove_volume(one.built().store.volume)
+        docker.remove_image(one.built().node_image)
 
 
-def save(engine: Docker, built: Built, target: str, *, overwrite: bool = False) -> str:
+def save(docker: Docker, built: Built, target: str, *, overwrite: bool = False) -> str:
     location = saved_location.parse_target(target, versions.DEFAULT)
-    saving.require_free_target(engine, location, overwrite=overwrite)
-    return saving.save(engine, built, location, print, overwrite=overwrite)[0]
+    saving.require_free_target(docker, location, overwrite=overwrite)
+    return saving.save(docker, built, location, print, overwrite=overwrite)[0]
 
 
-def load(engine: Docker, origin: str, say: Callable[[str], None] = print) -> Built:
+def load(docker: Docker, origin: str, say: Callable[[str], None] = print) -> Built:
     location = saved_location.parse_origin(origin, versions.DEFAULT)
-    return loaded.parse_build(loading.load(engine, location, versions.DEFAULT, say))
+    return loaded.parse_build(loading.load(docker, location, versions.DEFAULT, say))
 
 
-def listing(engine: Docker, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
+def listing(docker: Docker, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
     """Return the kind and owner, the extended attributes and the content of each
     file in a store.
     """
     fetched = in_store(
-        engine, built.node_image, built.store.volume, LIST_FILES, fetch="/listing.tar"
+        docker, built.node_image, built.store.volume, LIST_FILES, fetch="/listing.tar"
     )
     with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
         packed = outer.extractfile("listing.tar").read()
@@ -229,26 +229,26 @@ def listing(engine: Docker, built: Built) -> dict[str, tuple[object, dict[str, s
     return found
 
 
-def images_of(engine: Docker, registry: str) -> list[str]:
+def images_of(docker: Docker, registry: str) -> list[str]:
     names = [
         name
-        for one in engine.images()
+        for one in docker.images()
         for name in (*(one["RepoTags"] or ()), *(one["RepoDigests"] or ()))
     ]
     return sorted(name for name in names if name.startswith(registry))
 
 
 def test_a_file_keeps_the_store_as_it_is_and_no_secret(
-    engine: Docker, tiny: Built, tmp_path: Path
+    docker: Docker, tiny: Built, tmp_path: Path
 ) -> None:
-    exact = save(engine, tiny, str(tmp_path / "build.tar"))
+    exact = save(docker, tiny, str(tmp_path / "build.tar"))
     assert exact.endswith(shell.run(["sha256sum", str(tmp_path / "build.tar")]).stdout.split()[0])
-    got = load(engine, exact)
-    assert loaded.find(engine, versions.DEFAULT) == got
-    original = listing(engine, tiny)
+    got = load(docker, exact)
+    assert loaded.find(docker, versions.DEFAULT) == got
+    original = listing(docker, tiny)
     assert len(original) == 6
     assert (original["snapshot/replaced"][1], original["snapshot/file"][1]) == (OPAQUE, CAPABILITY)
-    assert listing(engine, got) == original
+    assert listing(docker, got) == original
     assert (loaded.list_builds()[0].directory / "kubectl").read_text() == "kubectl\n"
 
     inspected = shell.run(["docker", "inspect", got.node_image]).stdout
@@ -264,46 +264,46 @@ def test_a_file_keeps_the_store_as_it_is_and_no_secret(
 
 
 def test_a_store_with_the_login_of_a_mirror_is_not_saved(
-    engine: Docker, tiny: Built, tmp_path: Path
+    docker: Docker, tiny: Built, tmp_path: Path
 ) -> None:
     hosts = f'server = "https://me:{SECRET}@mirror.example/v2"'
     in_store(
-        engine,
+        docker,
         tiny.node_image,
         tiny.store.volume,
         f"mkdir certs.d; echo '{hosts}' >certs.d/hosts.toml",
     )
     try:
         with pytest.raises(KubedrillError, match="contains a login") as raised:
-            save(engine, tiny, str(tmp_path / "build.tar"))
+            save(docker, tiny, str(tmp_path / "build.tar"))
     finally:
-        in_store(engine, tiny.node_image, tiny.store.volume, "rm -r certs.d")
+        in_store(docker, tiny.node_image, tiny.store.volume, "rm -r certs.d")
     assert SECRET not in str(raised.value)
     assert [path.name for path in tmp_path.iterdir()] == ["cache"]
 
 
 def test_two_loads_at_once_and_one_while_a_node_uses_the_store(
-    engine: Docker, tiny: Built, tmp_path: Path
+    docker: Docker, tiny: Built, tmp_path: Path
 ) -> None:
-    exact = save(engine, tiny, str(tmp_path / "build.tar"))
+    exact = save(docker, tiny, str(tmp_path / "build.tar"))
     command = [sys.executable, "-m", "kubedrill", "build", "--load", exact]
-    said = "".join(result.output for result in parallel.each(shell.run, [command, command]))
-    assert said.count("unpacking the image store") == 1
-    assert said.count("create a cluster from it: kubedrill up\n") == 2
+    output = "".join(result.output for result in parallel.each(shell.run, [command, command]))
+    assert output.count("unpacking the image store") == 1
+    assert output.count("create a cluster from it: kubedrill up\n") == 2
     got = loaded.list_builds()[0].built()
     node = shell.run(
         ["docker", "create", "--volume", f"{got.store.volume}:/store", got.node_image]
     ).stdout.strip()
     try:
-        assert load(engine, exact) == got
+        assert load(docker, exact) == got
     finally:
-        engine.remove_container(node)
+        docker.remove_container(node)
 
 
 def test_an_interrupted_load_is_not_found_and_can_be_repeated(
-    engine: Docker, tiny: Built, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    docker: Docker, tiny: Built, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    exact = save(engine, tiny, str(tmp_path / "build.tar"))
+    exact = save(docker, tiny, str(tmp_path / "build.tar"))
     left = []
 
     def killed(image: str, *_: object, host: dict[str, list[str]], **__: object) -> None:
@@ -318,64 +318,64 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(engine, "run_once", killed)
+        patch.setattr(docker, "run_once", killed)
         with pytest.raises(KeyboardInterrupt):
-            load(engine, exact)
-    assert loaded.find(engine, versions.DEFAULT) is None
-    got = load(engine, exact)
-    in_store(engine, got.node_image, got.store.volume, "test ! -e half")
-    assert left[0] not in [one["Id"] for one in engine.containers()]
-    engine.remove_volume(got.store.volume)
-    assert loaded.find(engine, versions.DEFAULT) is None
+            load(docker, exact)
+    assert loaded.find(docker, versions.DEFAULT) is None
+    got = load(docker, exact)
+    in_store(docker, got.node_image, got.store.volume, "test ! -e half")
+    assert left[0] not in [one["Id"] for one in docker.containers()]
+    docker.remove_volume(got.store.volume)
+    assert loaded.find(docker, versions.DEFAULT) is None
 
 
-def test_through_a_registry(engine: Docker, tiny: Built, registry: str) -> None:
+def test_through_a_registry(docker: Docker, tiny: Built, registry: str) -> None:
     address = f"oci://{registry}/course/builds"
     with pytest.raises(NotFound, match="the registry has no"):
-        load(engine, address)
-    exact = save(engine, tiny, address)
+        load(docker, address)
+    exact = save(docker, tiny, address)
     with pytest.raises(InvalidSpec, match="already exists"):
-        save(engine, tiny, address)
-    got = load(engine, exact)
-    assert listing(engine, got) == listing(engine, tiny)
-    assert load(engine, address) == got
+        save(docker, tiny, address)
+    got = load(docker, exact)
+    assert listing(docker, got) == listing(docker, tiny)
+    assert load(docker, address) == got
     with pytest.raises(KubedrillError, match=r"manifest unknown|not found"):
-        load(engine, f"{address}@sha256:{'0' * 64}")
-    save(engine, tiny, address, overwrite=True)
-    assert images_of(engine, registry) == []
+        load(docker, f"{address}@sha256:{'0' * 64}")
+    save(docker, tiny, address, overwrite=True)
+    assert images_of(docker, registry) == []
 
 
 def test_images_of_the_user_stay(
-    engine: Docker, tiny: Built, registry: str, tmp_path: Path
+    docker: Docker, tiny: Built, registry: str, tmp_path: Path
 ) -> None:
     name = f"{registry}/shop:1"
     (tmp_path / "other.tar").write_bytes(tar_of({"file": (b"other", 0o644)}))
-    engine.import_configured(tmp_path / "other.tar", name, [])
-    engine.push(name)
-    engine.remove_image(name)
-    engine.tag_image(tiny.node_image, name)
+    docker.import_configured(tmp_path / "other.tar", name, [])
+    docker.push(name)
+    docker.remove_image(name)
+    docker.tag_image(tiny.node_image, name)
     try:
         with pytest.raises(KubedrillError, match="is not a saved build"):
-            load(engine, f"oci://{name}")
+            load(docker, f"oci://{name}")
         with pytest.raises(KubedrillError, match="Docker has another image"):
-            save(engine, tiny, f"oci://{name}", overwrite=True)
-        assert name in engine.image_names(tiny.node_image)
-        assert images_of(engine, registry) == [name]
+            save(docker, tiny, f"oci://{name}", overwrite=True)
+        assert name in docker.image_names(tiny.node_image)
+        assert images_of(docker, registry) == [name]
     finally:
-        engine.remove_image(name)
+        docker.remove_image(name)
 
 
-def test_a_registry_that_is_down_is_named_before_the_build(engine: Docker) -> None:
+def test_a_registry_that_is_down_is_named_before_the_build(docker: Docker) -> None:
     with pytest.raises(KubedrillError, match="cannot reach the registry"):
         saving.require_free_target(
-            engine, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False
+            docker, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False
         )
 
 
 def test_what_the_workflow_publishes_loads(
-    engine: Docker, tiny: Built, registry: str, tmp_path: Path
+    docker: Docker, tiny: Built, registry: str, tmp_path: Path
 ) -> None:
-    saving.save(engine, tiny, BuildFile(tmp_path / "build.tar"), print, overwrite=False)
+    saving.save(docker, tiny, BuildFile(tmp_path / "build.tar"), print, overwrite=False)
     workflow = yaml.safe_load((paths.repository() / ".github/workflows/publish.yml").read_text())
     variables = {
         "REGISTRY": registry,
@@ -390,9 +390,9 @@ def test_what_the_workflow_publishes_loads(
             env=variables,
         )
     finally:
-        engine.remove_image(
+        docker.remove_image(
             f"{registry}/teacher/kubedrill:{saved_location.default_tag(versions.DEFAULT)}"
         )
     printed = (tmp_path / "summary").read_text().split()[-1]
     assert "@sha256:" in printed
-    assert load(engine, printed) == load(engine, f"oci://{registry}/Teacher/KubeDrill")
+    assert load(docker, printed) == load(docker, f"oci://{registry}/Teacher/KubeDrill")

@@ -205,9 +205,9 @@ def test_a_rule(lab: Cluster, there: ForeignCluster, console: Console, rule: str
     # not "passed".
     assert failed.verdict != "passed"
     assert failed.ended or not all(one.ok for one in failed.requirements), failed.reason
-    mended = [one for one in findings if one.rule == rule]
-    assert any(mended[0].what in fact for fact in failed.facts), "the report names the fix"
-    kubectl(lab, "apply", "--filename=-", stdin=patch_file.render(mended, found))
+    fixed = [one for one in findings if one.rule == rule]
+    assert any(fixed[0].what in fact for fact in failed.facts), "the report names the fix"
+    kubectl(lab, "apply", "--filename=-", stdin=patch_file.render(fixed, found))
     settled(lab, 2)
     assert rule not in {one.rule for one in examined(there)[0]}
     passed = proved(lab, there, console)

@@ -82,8 +82,10 @@ def test_the_lines_of_guides_and_a_second_installation(console: Console, nodes: 
     assert "Read-only file system" in typed("worker-1", write)
     for hidden, fails in (("/mnt", False), ("/boot", True)):
         script = f"mount -t tmpfs none {hidden}; {ON_A_STOCK_KERNEL}"
-        said = nodes.node("control-plane-1").run(["unshare", "--mount", "sh", "-c", script]).stdout
-        assert ("kernel config" in said) == fails, said
+        output = (
+            nodes.node("control-plane-1").run(["unshare", "--mount", "sh", "-c", script]).stdout
+        )
+        assert ("kernel config" in output) == fails, output
     install("/root/kubeadm.yaml")
     for node in SMALL.node_keys():
         typed(node, RESET)

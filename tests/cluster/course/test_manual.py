@@ -30,7 +30,7 @@ EXAMPLES = re.findall(
     r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL
 )
 DRILLS = [code for code in EXAMPLES if "@scenario" in code]
-# The page's file publishes port 8080, which a user of this computer may have taken.
+# The page's file publishes port 8080, which a user of this host may have taken.
 HOST_PORT = 38082
 (_FILE,) = re.findall(r"```yaml\n(.*?)```", APPLICATION, flags=re.DOTALL)
 SPEC = {**yaml.safe_load(_FILE.replace("8080", str(HOST_PORT))), "workers": 2}
@@ -61,10 +61,10 @@ def test_your_application(lab: Cluster, tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text('FROM scratch\nCOPY hello /\nENTRYPOINT ["/hello"]\n')
     steps = (*commands("Deploy a web server"), *commands("Load your own image"))
     try:
-        said = [followed(name, step, tmp_path) for step in steps]
+        outputs = [followed(name, step, tmp_path) for step in steps]
     finally:
         shell.run(["docker", "image", "rm", "shop:1"], check=False)
-    assert "docker.io/library/shop:1" in said[-1]
+    assert "docker.io/library/shop:1" in outputs[-1]
     ports, nodes = (
         followed(name, "kubectl get service web", tmp_path),
         followed(name, "kubectl get nodes -o wide", tmp_path),
@@ -105,6 +105,6 @@ def test_a_drill_of_the_manual(lab: Cluster, code: str, tmp_path: Path) -> None:
     (tmp_path / "scenarios" / "mine.py").write_text(code)
     (name,) = re.findall(r"@scenario.*\ndef (\w+)", code)
     drill = f"kubedrill scenario {name.replace('_', '-')} --name {lab.spec.name}"
-    said = followed(lab.spec.name, drill, tmp_path)
-    (report,) = re.findall(r"^report: (.+)/index.html$", said, flags=re.MULTILINE)
+    output = followed(lab.spec.name, drill, tmp_path)
+    (report,) = re.findall(r"^report: (.+)/index.html$", output, flags=re.MULTILINE)
     demand(run_files.load(Path(report)), "passed")

@@ -105,7 +105,7 @@ def begun(lab: Cluster, place: Platform, console: Console, repair: CourseLab) ->
 def shows(lab: Cluster, command: str, text: str) -> None:
     until(
         lambda: steps.run(lab, lab.spec.name, command, check=False).output,
-        lambda said: (catalogue.expand_node_names(text, lab.spec.name) in said, said[-1500:]),
+        lambda output: (catalogue.expand_node_names(text, lab.spec.name) in output, output[-1500:]),
         within=REPAIRED / 2,
         every=1,
         what=f"{text!r} from {command}",

@@ -83,7 +83,7 @@ def call_from_the_old_port(lab: Lab) -> None:
     lab.expect(
         "a port that an earlier drill used reaches hello",
         lambda: client.run(call, check=False),
-        lambda said: (said.status == 0, said.output),
+        lambda output: (output.status == 0, output.output),
         within=15,
     )
 

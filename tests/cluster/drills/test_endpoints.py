@@ -166,7 +166,7 @@ def test_the_guard_is_back_after_a_boot(play: Play) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "expected"),
     [
         ("typo-haproxy", "[haproxy.cfg:11]"),
         ("typo-keepalived", "first/keepalived.conf:17: Unknown keyword 'prority'"),
@@ -175,10 +175,10 @@ def test_the_guard_is_back_after_a_boot(play: Play) -> None:
         ("wrong-port", "as keepalived_script, the script ends with 7, and prints: curl: (7)"),
     ],
 )
-def test_a_mistake_is_shown_and_is_no_fail(play: Play, name: str, said: str) -> None:
+def test_a_mistake_is_shown_and_is_no_fail(play: Play, name: str, expected: str) -> None:
     run, _ = play(name, function(DRILL))
     assert (run.verdict, run.faults) == ("inconclusive", ())
-    assert said in run.reason
+    assert expected in run.reason
 
 
 def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
@@ -189,7 +189,7 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     try:
         until(
             log.read_text,
-            lambda said: ("fault: kill" in said or drill() is not None, said[-300:]),
+            lambda output: ("fault: kill" in output or drill() is not None, output[-300:]),
             within=400,
             what="a dead holder",
         )
@@ -199,8 +199,8 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     until(
         drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill"
     )
-    said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
-    assert "healed: swap the load balancer" in said
+    output = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
+    assert "healed: swap the load balancer" in output
 
 
 @pytest.mark.slow

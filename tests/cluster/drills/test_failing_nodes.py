@@ -59,7 +59,7 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path, name: str, fault: str, 
     try:
         until(
             log.read_text,
-            lambda said: said.count(fault) == times or drill() is not None,
+            lambda output: output.count(fault) == times or drill() is not None,
             within=400,
             what=fault,
         )
@@ -68,9 +68,9 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path, name: str, fault: str, 
         os.killpg(drill.pid, signal.SIGKILL)
     until(drill, lambda ended: ended is not None, within=30, what="the end of the drill")
 
-    said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
+    output = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
 
-    assert said.count("healed: ") == 3
+    assert output.count("healed: ") == 3
     until(
         partial(status.cluster_status, lab),
         lambda seen: (seen.healthy, seen.summary),

@@ -25,7 +25,7 @@ def test_all_are_ready(lab: Cluster, api: Kube) -> None:
     found = status.cluster_status(lab)
     assert found.healthy
     assert (found.hollow_ready, found.hollow) == (COUNT, COUNT)
-    assert len(found.nodes) == 2, "those without a computer are counted, not listed"
+    assert len(found.nodes) == 2, "those without a machine are counted, not listed"
 
 
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
@@ -45,7 +45,7 @@ def test_pods_that_tolerate_a_dead_node_for_long_are_not_replaced_in_time(
     )
 
 
-def test_without_kwok_the_cluster_is_not_healthy_and_the_same_up_mends_it(
+def test_without_kwok_the_cluster_is_not_healthy_and_the_same_up_fixes_it(
     lab: Cluster, place: Platform, console: Console
 ) -> None:
     home = lab.node("control-plane-1")

@@ -59,9 +59,9 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
         os.killpg(drill.pid, signal.SIGKILL)
     until(drill, lambda ended: ended is not None, within=30, what="the end of the drill")
 
-    said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
+    output = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
 
-    assert said.count("healed: ") == 2
+    assert output.count("healed: ") == 2
     until(
         partial(status.cluster_status, lab),
         lambda seen: (seen.healthy, seen.summary),

@@ -43,7 +43,7 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     try:
         until(
             log.read_text,
-            lambda said: ("by 100 ms" in said or drill() is not None, said[-300:]),
+            lambda output: ("by 100 ms" in output or drill() is not None, output[-300:]),
             within=300,
             what="a slow disk",
         )

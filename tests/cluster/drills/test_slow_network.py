@@ -34,8 +34,8 @@ def test_the_drill_passes(lab: Cluster, console: Console) -> None:
 
 def test_both_families_are_slow_and_other_nodes_are_not(lab: Cluster) -> None:
     def round_trip(address: str) -> float:
-        said = lab.node("worker-1").run(["ping", "-c", "21", "-i", "0.05", address]).stdout
-        return statistics.median(map(float, re.findall(r"time=([0-9.]+) ms", said)))
+        output = lab.node("worker-1").run(["ping", "-c", "21", "-i", "0.05", address]).stdout
+        return statistics.median(map(float, re.findall(r"time=([0-9.]+) ms", output)))
 
     far, near = (lab.node(f"control-plane-{number}").address for number in (1, 2))
     with inject(

@@ -1,4 +1,4 @@
-"""Install and configure the engines that second_engine.py runs: two Dockers, and Podman."""
+"""Install and configure the engines that second_docker.py runs: two Dockers, and Podman."""
 
 from __future__ import annotations
 

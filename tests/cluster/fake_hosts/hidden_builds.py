@@ -25,7 +25,7 @@ _OUTCOMES = "*.first-cluster"
 
 
 @contextlib.contextmanager
-def hidden(engine: Docker, cache: Path) -> Iterator[None]:
+def hidden(docker: Docker, cache: Path) -> Iterator[None]:
     """Hide the finished builds from `auto`. Remove what is built in the `with` block at its end.
 
     Args:
@@ -40,11 +40,11 @@ def hidden(engine: Docker, cache: Path) -> Iterator[None]:
         patch.setattr(releases, "find_compilable_version", lambda _: None)
 
         def remove_image(name: str) -> None:
-            undo.callback(engine.remove_image, name)
+            undo.callback(docker.remove_image, name)
 
         def remove_store(name: str) -> None:
             if name.startswith("kubedrill-store-"):
-                undo.callback(engine.remove_volume, name)
+                undo.callback(docker.remove_volume, name)
 
         _watch(patch, "pull", 0, remove_image)
         _watch(patch, "import_image", 1, remove_image)
@@ -103,8 +103,8 @@ def _watch(patch: pytest.MonkeyPatch, method: str, index: int, note: Callable[[s
     """Pass one argument of each successful call of a method of `Docker` to `note`."""
     original = getattr(Docker, method)
 
-    def watched(engine: Docker, *arguments: Any) -> None:
-        original(engine, *arguments)
+    def watched(docker: Docker, *arguments: Any) -> None:
+        original(docker, *arguments)
         note(arguments[index])
 
     patch.setattr(Docker, method, watched)

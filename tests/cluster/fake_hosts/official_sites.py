@@ -57,18 +57,18 @@ bm90IGEgc2lnbmF0dXJl
 """
 
 
-def make(root: Path, engine: Docker, kubernetes: str, source: str = sources.CONDA_FORGE) -> None:
+def make(root: Path, docker: Docker, kubernetes: str, source: str = sources.CONDA_FORGE) -> None:
     """Write all files that nodes of one Kubernetes version are made of.
 
     Args:
         root: gets a directory for each site.
-        engine: holds the rootfs, from which some images take their base.
+        docker: holds the rootfs, from which some images take their base.
         kubernetes: a version that the source has, such as '1.34.3' or '1.37'.
         source: the source whose binaries are served.
     """
     suite = rootfs.choose()
     listed = sources.choose_usual_parts(source, kubernetes, suite)
-    other = Builder(engine, kubernetes, suite, listed, frozenset(), print)
+    other = Builder(docker, kubernetes, suite, listed, frozenset(), print)
     recorded, images, binaries = other.contents()
     base, folders = other._fetch_and_compile()
     version = recorded.kubernetes
@@ -83,8 +83,8 @@ def make(root: Path, engine: Docker, kubernetes: str, source: str = sources.COND
     _write_cni_plugins(root, _files(folders[parts.CNI]))
     _write_etcd(root, f"v{etcd_tag.rpartition('-')[0]}", _files(folders[parts.ETCD]))
     # The official runc needs no newer library than nodes have. Neither does that of the base.
-    _write_runc(root, store.collect(engine, base, ["runc"]))
-    tools = store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])
+    _write_runc(root, store.collect(docker, base, ["runc"]))
+    tools = store.collect(docker, base, ["sh", "mkdir", "chmod", "rm"])
     by_path = {Reference.of(image.name).path: image for image in images}
     if str(recorded.etcd_tag).startswith("3.5.") and not etcd_tag.startswith("3.5."):
         by_path["etcd"] = _as_new_etcd(by_path["etcd"], tools, root / "etcd.sh")

@@ -218,11 +218,11 @@ def test_packets_are_lost(
     leader, lossy = lab.node("control-plane-1"), lab.node("worker-2")
 
     def lost() -> float:
-        said = leader.run(
+        output = leader.run(
             ["ping", "-q", "-c", "80", "-i", "0.01", "-W", "1", lossy.address], check=False
         ).stdout
-        found = re.search(r"([\d.]+)% packet loss", said)
-        assert found, said
+        found = re.search(r"([\d.]+)% packet loss", output)
+        assert found, output
         return float(found[1])
 
     with inject(PacketLoss("worker-2", 40), lab, notes) as entry:
@@ -311,7 +311,7 @@ def test_static_pods_and_processes(lab: Cluster, notes: Journal) -> None:
 @pytest.mark.parametrize(
     ("fault", "state"), [(PauseNode, "paused"), (StopNode, "stopped"), (KillNode, "stopped")]
 )
-def test_computers(
+def test_nodes(
     lab: Cluster,
     notes: Journal,
     pods: tuple[PodSnapshot, PodSnapshot],
@@ -428,8 +428,8 @@ def test_kill_9_in_the_middle_and_then_heal(
     )
     with pytest.raises(FaultRefused, match="killed run"):
         inject(KillNode("worker-1"), lab, notes).__enter__()
-    said = shell.run(task).stdout
-    assert said.index("healed: kill the node worker-2") < said.index(
+    output = shell.run(task).stdout
+    assert output.index("healed: kill the node worker-2") < output.index(
         "healed: drop all packets that worker-1"
     )
     assert lab.node("worker-2").state() == "running"
@@ -453,14 +453,14 @@ def test_a_node_that_only_the_api_knows_heals_itself(lab: Cluster, tmp_path: Pat
     )
     login, node = by_token(lab, tmp_path), lab.node("worker-1")
     assert exit_code(doctor.examine(login.kubectl, "", on_nodes=True)) == 0
-    computers = RemoteNodes.of(
+    remote_nodes = RemoteNodes.of(
         foreign.attach(login, HELLO), explain_refusals(doctor.list_nodes(login.kubectl))
     )
     fault, own = SilenceNode(node.name), Journal(tmp_path / "journal", Owner.me())
-    (plan,) = fault.plans(computers, "c0ffee00")
+    (plan,) = fault.plans(remote_nodes, "c0ffee00")
     entry = own.entry("c0ffee00", str(fault), "", plan.undo, plan.healed)
-    SelfHealing(own, computers, limit=30).write(entry)
-    perform(computers, plan.inject[0])
+    SelfHealing(own, remote_nodes, limit=30).write(entry)
+    perform(remote_nodes, plan.inject[0])
 
     def active() -> bool:
         return node.run(["systemctl", "--quiet", "is-active", "kubelet"], check=False).status == 0

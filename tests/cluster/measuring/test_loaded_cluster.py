@@ -8,7 +8,7 @@ import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import other_computer
+import other_host
 import pytest
 import saved_builds
 
@@ -70,7 +70,7 @@ def test_from_a_file_with_docker_elsewhere(
         [sys.executable, "-m", "kubedrill", "build", "--save", str(tmp_path / "build.tar")]
     ).stdout
     (tmp_path / "home").mkdir()
-    with other_computer.made(tmp_path / "home") as there:
+    with other_host.made(tmp_path / "home") as there:
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
         try:
             assert there.invoke("build", "--load", saved.split()[-1]).stdout.endswith(

@@ -74,7 +74,10 @@ def test_heal_keeps_a_flag_that_was_added_after_kill_9(used: Cluster, tmp_path: 
     try:
         until(
             log.read_text,
-            lambda said: ("waiting for all clients" in said or drill() is not None, said[-300:]),
+            lambda output: (
+                "waiting for all clients" in output or drill() is not None,
+                output[-300:],
+            ),
             within=400,
             what="API servers with the drill's audit log",
         )

@@ -102,7 +102,7 @@ def test_every_source_and_health_page_answers(lab: Cluster, found: tuple[Compone
     assert pages["kube-apiserver"] == {"flagz", "statusz"}
 
 
-def test_gates_of_the_spec_are_told_as_set(found: tuple[Component, ...]) -> None:
+def test_gates_of_the_spec_are_reported_as_set(found: tuple[Component, ...]) -> None:
     for one in found:
         if one.name not in KUBERNETES:
             continue
@@ -154,7 +154,7 @@ def test_files_that_kubeadm_makes_are_there(found: tuple[Component, ...]) -> Non
     assert {file.place for one in found for file in one.files} == {"node", "container", "API"}
 
 
-def test_nothing_secret_is_told(lab: Cluster, found: tuple[Component, ...]) -> None:
+def test_nothing_secret_is_reported(lab: Cluster, found: tuple[Component, ...]) -> None:
     text = json.dumps([inspect.as_data(one, explained=True) for one in found])
     node = lab.node("control-plane-1")
     admin = yaml.safe_load(lab.admin_conf())["users"][0]["user"]
@@ -191,7 +191,7 @@ def stopped_kubelet(lab: Cluster, api: Kube) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("stopped_kubelet")
-def test_a_stopped_kubelet_is_down_and_the_others_are_told(
+def test_a_stopped_kubelet_is_down_and_the_others_are_reported(
     lab: Cluster, console: Console, capsys: pytest.CaptureFixture[str]
 ) -> None:
     found = {one.name: one for one in inspect.components_of(lab, "worker-1")}
@@ -213,7 +213,7 @@ def selfhosted_scheduler(lab: Cluster) -> Iterator[None]:
     kubectl(lab, "apply", "-f", "-", stdin=daemon_set(node.run(["cat", MANIFEST]).stdout))
     until(
         lambda: schedulers(lab),
-        lambda told: (len(told) == 2 and all(well for _, well in told), str(told)),
+        lambda reported: (len(reported) == 2 and all(well for _, well in reported), str(reported)),
         within=300,
         what="both schedulers",
     )
@@ -223,23 +223,23 @@ def selfhosted_scheduler(lab: Cluster) -> Iterator[None]:
     kubectl(lab, "--namespace", "kube-system", "delete", "daemonset", SELFHOSTED, "--timeout=60s")
     until(
         lambda: schedulers(lab),
-        lambda told: (told == [("static pod", True)], str(told)),
+        lambda reported: (reported == [("static pod", True)], str(reported)),
         within=300,
         what="the scheduler as a static pod again",
     )
 
 
 @pytest.mark.usefixtures("selfhosted_scheduler")
-def test_a_selfhosted_component_is_told_as_its_daemonset(lab: Cluster) -> None:
+def test_a_selfhosted_component_is_reported_as_its_daemonset(lab: Cluster) -> None:
     until(
         lambda: schedulers(lab),
-        lambda told: (told == [(f"DaemonSet {SELFHOSTED}", True)], str(told)),
+        lambda reported: (reported == [(f"DaemonSet {SELFHOSTED}", True)], str(reported)),
         within=300,
         what="the scheduler of the DaemonSet alone",
     )
 
 
-def test_a_node_that_is_off_is_told(lab: Cluster, api: Kube) -> None:
+def test_a_node_that_is_off_is_reported(lab: Cluster, api: Kube) -> None:
     node = lab.node("worker-1")
     node.kill()
     try:

@@ -132,7 +132,7 @@ def test_a_stopped_worker_is_shown_as_such_and_back_again(lab: Cluster, shown: S
             lambda: row(shown, "worker-1")["state"],
             lambda seen: (seen == "stopped", seen),
             within=10,
-            what="the stopped computer on the page",
+            what="the stopped node on the page",
         )
         until(
             lambda: ready(shown, "worker-1"),
@@ -150,7 +150,7 @@ def test_a_stopped_worker_is_shown_as_such_and_back_again(lab: Cluster, shown: S
     )
 
 
-def test_an_api_that_is_away_is_said_so_and_all_is_watched_again_when_it_is_back(
+def test_an_api_that_is_away_is_reported_and_all_is_watched_again_when_it_is_back(
     lab: Cluster, shown: Shown
 ) -> None:
     def answers() -> bool | None:

@@ -1,5 +1,5 @@
 """A real cluster with an external etcd goes to the next version,
-cut off among etcd's computers and taken up again.
+cut off among etcd's hosts and taken up again.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class Cutting(Console):
 
 
 def kubelets(lab: Cluster) -> list[str]:
-    """The versions of the kubelets that run on etcd's computers."""
+    """The versions of the kubelets that run on etcd's hosts."""
     nodes = [node for node in lab.nodes if node.role == "etcd"]
     return [node.run(["sh", "-c", RUNS]).stdout.split()[-1] for node in nodes]
 

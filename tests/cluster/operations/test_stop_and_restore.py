@@ -161,7 +161,7 @@ def test_a_checkpoint_put_back(lab: Cluster, place: Platform, console: Console) 
     )
 
 
-def test_a_restore_that_was_cut_off_is_said_and_done_again(
+def test_a_restore_that_was_cut_off_is_reported_and_done_again(
     lab: Cluster, place: Platform, console: Console, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def killed(*_: object) -> int:

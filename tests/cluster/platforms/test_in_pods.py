@@ -48,7 +48,7 @@ def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) ->
         down.down(place.provider, asked.name, console)
 
 
-def test_its_nodes_are_computers(
+def test_its_nodes_are_machines(
     lab: Cluster, inner: Cluster, place: Platform, console: Console
 ) -> None:
     assert not way.is_open_to_all(inner.proxy)

@@ -42,7 +42,7 @@ while :; do case $1 in -*) ;; *=*) export "$1" ;; *) exec "$@" ;; esac; shift; d
 # minikube looks here for Kubernetes' programs before it downloads them.
 _PREPARE = """
 kubeadm reset --force >/dev/null 2>&1
-# The engine's resolver is a loopback address, at which CoreDNS would ask itself.
+# Docker's resolver is a loopback address, at which CoreDNS would ask itself.
 cat /etc/kubedrill/resolv.conf >/etc/resolv.conf
 chmod +x /usr/local/bin/minikube /usr/local/bin/sudo
 folder=/root/.minikube/cache/linux/$2/$1

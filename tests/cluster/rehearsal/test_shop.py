@@ -55,7 +55,7 @@ def lab(
 
 @pytest.fixture(scope="module")
 def address(lab: Cluster, place: Platform, console: Console) -> str:
-    """Where this computer reaches the ingress controller."""
+    """Where this host reaches the ingress controller."""
     apply(lab, "traefik")
     if ports := lab.spec.settings("control-plane-1").ports:
         patch = yaml.safe_dump({"spec": {"template": {"spec": ON_A_PORT}}})
@@ -168,7 +168,7 @@ def test_the_manual(lab: Cluster, tmp_path: Path) -> None:
     )
     until(
         lambda: followed(name, re.sub(r"(?<=::)[0-9.]+", ip, opened), tmp_path),
-        lambda said: ('"pod"' in said, said),
+        lambda output: ('"pod"' in output, output),
         within=30,
         what="a response to the manual's command",
         transient=(CommandFailed,),

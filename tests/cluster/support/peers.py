@@ -62,14 +62,14 @@ def new_connection(client: Node, address: str, port: int, enter: Sequence[str] =
 
     A host that ARP does not find is silent, too.
     """
-    said = client.run(
+    output = client.run(
         [*enter, "socat", "-u", "/dev/null", f"TCP:{address}:{port},connect-timeout=2"], check=False
     )
-    if said.status == 0:
+    if output.status == 0:
         return RESPONSE
-    if "Connection refused" in said.output:
+    if "Connection refused" in output.output:
         return REFUSAL
-    assert "timed out" in said.output or "No route to host" in said.output, said.output
+    assert "timed out" in output.output or "No route to host" in output.output, output.output
     return SILENCE
 
 

@@ -171,8 +171,8 @@ class TestGroups:
             ("images",),
             ("commands",),
         ]
-        told = tasks.bench.help["only"]
-        usual, _, long = told.partition("; or a long one, which only runs if you name it: ")
+        help_text = tasks.bench.help["only"]
+        usual, _, long = help_text.partition("; or a long one, which only runs if you name it: ")
         assert usual == f"one group: {', '.join(measure.DEFAULT_GROUPS)}"
         assert all(group in long for group in measure.SLOW_GROUPS)
 
@@ -255,9 +255,9 @@ class TestDrills:
         left_out: list[str] = []
         figures = measure.measure_group("drill", place.fresh(tmp_path), 3, left_out.append)
         assert [len(one.values) for one in figures] == [2, 2, 2]
-        (said,) = left_out
-        assert "inconclusive: a sampler was late" in said
-        assert "run/index.html" in said
+        (message,) = left_out
+        assert "inconclusive: a sampler was late" in message
+        assert "run/index.html" in message
 
     def test_none_that_passed(self, place: Place, tmp_path: Path, verdicts: list[str]) -> None:
         verdicts += ["failed"]
@@ -343,5 +343,5 @@ class TestAlone:
         ):
             with pytest.raises(SystemExit):
                 main.program().run(["kubedrill", "--help", words[0]])
-            told = capsys.readouterr().out
-            assert all(word in told for word in words), words
+            output = capsys.readouterr().out
+            assert all(word in output for word in words), words

@@ -55,7 +55,7 @@ def test_of_comparisons_of_the_same_one_in_twenty_says_less_or_more() -> None:
     assert wrong <= 50
 
 
-def test_what_perhaps_means_is_said_where_it_stands() -> None:
+def test_what_perhaps_means_is_explained_where_it_stands() -> None:
     old, new = figures(8, 10, 11, 12), figures(8, 5, 6, 7)
     assert compare.explain_perhaps(compare.compare(old, new)) == [
         "perhaps: with so few runs, some of 8 figures can differ by chance; "

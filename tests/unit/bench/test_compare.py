@@ -251,7 +251,7 @@ class TestCommand:
         assert any(one.what.startswith("up 1+2") for one in kept.figures)
         assert "the group large: the run ended before it" in kept.missing
 
-    def test_a_file_that_cannot_be_written_is_said_before_the_work(
+    def test_a_file_that_cannot_be_written_is_reported_before_the_work(
         self, measured: Place, tmp_path: Path
     ) -> None:
         with pytest.raises(KubedrillError, match="cannot be written"):

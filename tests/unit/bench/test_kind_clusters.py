@@ -10,7 +10,7 @@ from typing import Any
 
 import fake_shell
 import pytest
-from kind_world import IMAGE, MISSING, FakeEngine, FakeKube
+from kind_world import IMAGE, MISSING, FakeDocker, FakeKube
 
 from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import clusters, config
@@ -22,14 +22,14 @@ from kubedrill.system.terminal.console import Console
 
 class TestClusters:
     @pytest.fixture
-    def engine(self, monkeypatch: pytest.MonkeyPatch) -> FakeEngine:
+    def docker(self, monkeypatch: pytest.MonkeyPatch) -> FakeDocker:
         monkeypatch.setattr(clusters, "Kube", FakeKube)
         monkeypatch.setattr(FakeKube, "nodes", config.list_node_names(clusters._build_spec(1, 2)))
-        return FakeEngine()
+        return FakeDocker()
 
     @pytest.fixture
     def commands(
-        self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine
+        self, monkeypatch: pytest.MonkeyPatch, docker: FakeDocker
     ) -> list[tuple[list[str], dict[str, str]]]:
         """kind's command lines; each `create` makes its containers."""
         found: list[tuple[list[str], dict[str, str]]] = []
@@ -37,7 +37,7 @@ class TestClusters:
         def run(argv: Sequence[str], *, env: dict[str, str], timeout: float) -> Result:
             found.append((list(argv), env))
             if argv[1] == "create":
-                engine.there += [
+                docker.there += [
                     "kubedrill-peer-control-plane",
                     "kubedrill-peer-external-load-balancer",
                 ]
@@ -46,17 +46,17 @@ class TestClusters:
         monkeypatch.setattr(shell, "run", run)
         return found
 
-    def kind(self, engine: FakeEngine, tmp_path: Path) -> clusters.Kind:
-        return clusters.Kind(engine, Path("/kind"), tmp_path, IMAGE, MISSING, True)  # type: ignore[arg-type]
+    def kind(self, docker: FakeDocker, tmp_path: Path) -> clusters.Kind:
+        return clusters.Kind(docker, Path("/kind"), tmp_path, IMAGE, MISSING, True)  # type: ignore[arg-type]
 
     def test_up_and_down(
-        self, engine: FakeEngine, commands: list[tuple[list[str], dict[str, str]]], tmp_path: Path
+        self, docker: FakeDocker, commands: list[tuple[list[str], dict[str, str]]], tmp_path: Path
     ) -> None:
-        kind = self.kind(engine, tmp_path)
-        engine.rights_after = 1
+        kind = self.kind(docker, tmp_path)
+        docker.rights_after = 1
         kind.up(1, 2)
-        assert ("kubedrill-peer-control-plane", "kubectl") in engine.ran
-        assert b"kind: DaemonSet" in engine.written["kubedrill-peer-control-plane"]
+        assert ("kubedrill-peer-control-plane", "kubectl") in docker.ran
+        assert b"kind: DaemonSet" in docker.written["kubedrill-peer-control-plane"]
         # Memory of both, /var of the node alone.
         assert kind.used() == ResourceUsage(180, 700)
         kind.down()
@@ -71,52 +71,52 @@ class TestClusters:
 
     def test_kind_does_not_wait_for_nodes(
         self,
-        engine: FakeEngine,
+        docker: FakeDocker,
         commands: list[Any],
         tmp_path: Path,
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setattr(FakeKube, "nodes", ())
-        kind = self.kind(engine, tmp_path)
+        kind = self.kind(docker, tmp_path)
         kind.create(1, 2)
         ((create, _),) = commands
         assert create[create.index("--kubeconfig") + 1] == str(kind.kubeconfig)
 
     def test_kind_fails(
-        self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+        self, docker: FakeDocker, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
     ) -> None:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         words = []
 
         def run(argv: Sequence[str], **_: Any) -> Result:
             words.append(argv[1])
-            engine.there.append("kubedrill-peer-worker")
+            docker.there.append("kubedrill-peer-worker")
             raise CommandFailed("kind", 1, "could not find a log line", "this machine")
 
         monkeypatch.setattr(shell, "run", run)
-        engine.rights_after = 10**9
+        docker.rights_after = 10**9
         with pytest.raises(KubedrillError, match="could not find a log line") as raised:
-            self.kind(engine, tmp_path).up(1, 2)
+            self.kind(docker, tmp_path).up(1, 2)
         assert words == ["create", "export"]
-        assert engine.there == []
+        assert docker.there == []
         assert str(tmp_path) in str(raised.value)
 
     def test_flannel_is_refused(
         self,
-        engine: FakeEngine,
+        docker: FakeDocker,
         commands: list[Any],
         tmp_path: Path,
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-        engine.apply = Result(1, "", "forbidden")
+        docker.apply = Result(1, "", "forbidden")
         with pytest.raises(KubedrillError, match="forbidden"):
-            self.kind(engine, tmp_path).up(1, 2)
-        assert engine.there == []
+            self.kind(docker, tmp_path).up(1, 2)
+        assert docker.there == []
 
     def test_interrupted(
         self,
-        engine: FakeEngine,
+        docker: FakeDocker,
         commands: list[Any],
         tmp_path: Path,
         monkeypatch: pytest.MonkeyPatch,
@@ -126,16 +126,16 @@ class TestClusters:
 
         monkeypatch.setattr(clusters, "until", interrupt)
         with pytest.raises(KeyboardInterrupt):
-            self.kind(engine, tmp_path).up(1, 2)
+            self.kind(docker, tmp_path).up(1, 2)
         # What kind made after the removal is removed by `here`.
         assert [argv[1] for argv, _ in commands] == ["create"]
 
 
 class TestHere:
     @pytest.fixture
-    def engine(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> FakeEngine:
+    def docker(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> FakeDocker:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-        made = FakeEngine(there=["left"])
+        made = FakeDocker(there=["left"])
         store = SimpleNamespace(
             etcd_tag="3.7.3", dns_tag="v1.15.0", flannel_image="flannel:1", kubernetes="v1.34.3"
         )
@@ -152,57 +152,57 @@ class TestHere:
         return made
 
     def here(
-        self, engine: FakeEngine, *, missing: frozenset[str] = MISSING, several: bool = True
+        self, docker: FakeDocker, *, missing: frozenset[str] = MISSING, several: bool = True
     ) -> Any:
-        place: Any = SimpleNamespace(docker=engine, missing=missing)
+        place: Any = SimpleNamespace(docker=docker, missing=missing)
         return clusters.provide_kind(place, "1.37", Console(), several=several)
 
-    def test_all_helps_and_nothing_is_left(self, engine: FakeEngine) -> None:
-        with self.here(engine) as kind:
-            assert engine.there == [], "what a killed run left is gone"
+    def test_all_helps_and_nothing_is_left(self, docker: FakeDocker) -> None:
+        with self.here(docker) as kind:
+            assert docker.there == [], "what a killed run left is gone"
             assert "--cap-drop ALL" in (kind.folder / "docker").read_text()
             assert os.access(kind.folder / "docker", os.X_OK)
-            assert engine.tags == {config.ENVOY: "balancer"}
+            assert docker.tags == {config.ENVOY: "balancer"}
             assert any("HAProxy" in help for help in kind.list_workarounds(3))
-            engine.there.append("made")
-        assert (engine.there, engine.tags, engine.networks_removed) == ([], {}, ["kubedrill-peer"])
+            docker.there.append("made")
+        assert (docker.there, docker.tags, docker.networks_removed) == ([], {}, ["kubedrill-peer"])
         assert not kind.folder.exists()
 
-    def test_nothing_is_left_of_a_run_that_fails(self, engine: FakeEngine) -> None:
-        entered = self.here(engine)
+    def test_nothing_is_left_of_a_run_that_fails(self, docker: FakeDocker) -> None:
+        entered = self.here(docker)
         entered.__enter__()
-        engine.there.append("made")
+        docker.there.append("made")
         error = TimedOut("too late")
         assert not entered.__exit__(TimedOut, error, None)
-        assert (engine.there, engine.tags, engine.networks_removed) == ([], {}, ["kubedrill-peer"])
+        assert (docker.there, docker.tags, docker.networks_removed) == ([], {}, ["kubedrill-peer"])
 
-    def test_no_help_where_none_is_needed(self, engine: FakeEngine) -> None:
-        engine.tags[config.ENVOY] = "the real one"
-        with self.here(engine, missing=frozenset()) as kind:
+    def test_no_help_where_none_is_needed(self, docker: FakeDocker) -> None:
+        docker.tags[config.ENVOY] = "the real one"
+        with self.here(docker, missing=frozenset()) as kind:
             assert list(kind.folder.iterdir()) == []
             assert kind.envoy
-        assert engine.tags == {config.ENVOY: "the real one"}
+        assert docker.tags == {config.ENVOY: "the real one"}
 
-    def test_a_stand_in_that_a_killed_run_left_is_none(self, engine: FakeEngine) -> None:
-        engine.tags[config.ENVOY] = "balancer"
-        assert not clusters.has_envoy(engine, "docker")  # type: ignore[arg-type]
-        with self.here(engine) as kind:
+    def test_a_fake_that_a_killed_run_left_is_none(self, docker: FakeDocker) -> None:
+        docker.tags[config.ENVOY] = "balancer"
+        assert not clusters.has_envoy(docker, "docker")  # type: ignore[arg-type]
+        with self.here(docker) as kind:
             assert not kind.envoy
-        assert engine.tags == {}
+        assert docker.tags == {}
 
     def test_envoy_is_pulled_where_it_can_be(
-        self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+        self, docker: FakeDocker, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         fake_shell.answer(monkeypatch, {f"docker pull --quiet {config.ENVOY}": Result(0, "", "")})
-        assert clusters.has_envoy(engine, "docker")  # type: ignore[arg-type]
+        assert clusters.has_envoy(docker, "docker")  # type: ignore[arg-type]
 
     def test_a_registry_that_never_answers(
-        self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+        self, docker: FakeDocker, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         fake_shell.answer(monkeypatch, {"docker pull": None})
-        assert not clusters.has_envoy(engine, "docker")  # type: ignore[arg-type]
+        assert not clusters.has_envoy(docker, "docker")  # type: ignore[arg-type]
 
-    def test_without_docker(self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_without_docker(self, docker: FakeDocker, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(clusters.shutil, "which", lambda _: None)
-        with pytest.raises(MissingPrerequisite, match="docker-cli"), self.here(engine):
+        with pytest.raises(MissingPrerequisite, match="docker-cli"), self.here(docker):
             pass

@@ -55,7 +55,7 @@ class TestConfig:
         )
 
     @pytest.mark.parametrize(
-        ("size", "names", "entrance"),
+        ("size", "names", "endpoint"),
         [
             ((1, 2), ("peer-control-plane", "peer-worker", "peer-worker2"), "peer-control-plane"),
             (
@@ -66,10 +66,10 @@ class TestConfig:
         ],
     )
     def test_names_as_kind_gives_them(
-        self, size: tuple[int, int], names: tuple[str, ...], entrance: str
+        self, size: tuple[int, int], names: tuple[str, ...], endpoint: str
     ) -> None:
         assert config.list_node_names(asked(*size)) == names
-        assert config.find_endpoint_container(asked(*size)) == entrance
+        assert config.find_endpoint_container(asked(*size)) == endpoint
 
     @pytest.mark.parametrize(
         ("control_planes", "missing", "cgroup", "envoy", "words"),

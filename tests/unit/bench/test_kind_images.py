@@ -53,7 +53,7 @@ resources:
 """
 
 
-class TestStandIn:
+class TestFakeEnvoy:
     @pytest.fixture
     def folder(self, tmp_path: Path) -> Path:
         (tmp_path / "lds.yaml").write_text(LDS)
@@ -152,14 +152,14 @@ class TestImage:
 
         removed: list[str] = []
         left = {"kubedrill.stage=kind-images": [{"Id": "sha256:1"}]}
-        engine: Any = SimpleNamespace(
+        docker: Any = SimpleNamespace(
             has_image=lambda _: False,
             build_image=build_image,
             images=left.__getitem__,
             remove_image=removed.append,
         )
         suite: Any = None
-        assert image.ensure(engine, planned, cargo, suite, "go", print) == "kubedrill/kind-node:1"
+        assert image.ensure(docker, planned, cargo, suite, "go", print) == "kubedrill/kind-node:1"
         assert removed == ["sha256:1"], "a stage of the build, as large as the image itself"
         archives = [
             path for path in modes if path.startswith("archives/") and path.endswith(".tar")

@@ -27,7 +27,7 @@ pytest_plugins = ["pytester"]
 Scenario = Callable[..., Result]
 
 # Stands for clusters and runs: a drill ends as its title says.
-STAND_INS = """
+FAKES = """
 import time
 from pathlib import Path
 
@@ -78,7 +78,7 @@ FRAMES = re.compile(
 def write(folder: Path, more: str, titles: dict[str, str]) -> None:
     """Write drills, and the stand-ins."""
     (folder / "scenarios").mkdir()
-    (folder / "conftest.py").write_text(STAND_INS)
+    (folder / "conftest.py").write_text(FAKES)
     drills = "".join(DRILL.format(name, title) for name, title in titles.items())
     (folder / "scenarios" / "mine.py").write_text(
         f"from kubedrill.drill.run import scenario\n{more}\n{drills}"
@@ -162,14 +162,14 @@ def test_the_exit_status_is_that_of_the_verdict(
     assert verdicts == (["ERROR"] if title == "no cluster" else [])
 
 
-def test_a_bug_of_a_drill_is_told_with_its_line(
+def test_a_bug_of_a_drill_is_reported_with_its_line(
     scenario: Scenario, pytester: pytest.Pytester
 ) -> None:
     result = scenario(a="bug")
     assert result.status == 2
-    told = result.stdout.partition("a:\n")[2].splitlines()
-    assert told[0] == f'  File "{pytester.path}/scenarios/mine.py", line 6, in a'
-    assert "KeyError: 'a key'" in told
+    lines = result.stdout.partition("a:\n")[2].splitlines()
+    assert lines[0] == f'  File "{pytester.path}/scenarios/mine.py", line 6, in a'
+    assert "KeyError: 'a key'" in lines
     assert re.search(r"^a  error +0 s  KeyError: 'a key'$", result.stdout, re.MULTILINE)
     assert not FRAMES.search(result.output)
 
@@ -195,23 +195,23 @@ def test_ctrl_c_says_what_ran_and_what_did_not(scenario: Scenario) -> None:
         ("def f(:", "SyntaxError: invalid syntax"),
     ],
 )
-def test_a_file_that_cannot_be_imported_is_told_with_its_line(
+def test_a_file_that_cannot_be_imported_is_reported_with_its_line(
     scenario: Scenario, pytester: pytest.Pytester, line: str, error: str
 ) -> None:
-    told_with_its_line(scenario(more=line, a="passed"), pytester.path, error)
+    assert_reported_with_its_line(scenario(more=line, a="passed"), pytester.path, error)
 
 
 @pytest.mark.slow
-def test_a_file_that_only_pytest_cannot_import_is_told_the_same(tmp_path: Path) -> None:
+def test_a_file_that_only_pytest_cannot_import_is_reported_the_same(tmp_path: Path) -> None:
     line = "import sys; 'pytest' in sys.modules and there_is_none()"
-    told_with_its_line(
+    assert_reported_with_its_line(
         invoke(tmp_path, more=line, a="passed"),
         tmp_path,
         "NameError: name 'there_is_none' is not defined",
     )
 
 
-def told_with_its_line(result: Result, folder: Path, error: str) -> None:
+def assert_reported_with_its_line(result: Result, folder: Path, error: str) -> None:
     assert result.status == 2
     assert f'File "{folder}/scenarios/mine.py", line 2' in result.output
     assert error in result.output

@@ -59,18 +59,18 @@ def test_the_help_fits_a_screen_and_names_every_command(
     line: str, ran: Ran, capsys: Capture
 ) -> None:
     assert (status_of(line), ran) == (0, [])
-    said = capsys.readouterr().out
-    assert len(said.splitlines()) < 24
-    assert max(map(len, said.splitlines())) <= 80
-    assert set(COMMANDS) <= set(said.replace(",", " ").split())
+    output = capsys.readouterr().out
+    assert len(output.splitlines()) < 24
+    assert max(map(len, output.splitlines())) <= 80
+    assert set(COMMANDS) <= set(output.replace(",", " ").split())
 
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) -> None:
     assert status_of(f"help {command}") == 0
-    said = capsys.readouterr().out
-    assert "STRING" not in said
-    examples = said.partition("Examples:\n")[2].splitlines()
+    output = capsys.readouterr().out
+    assert "STRING" not in output
+    examples = output.partition("Examples:\n")[2].splitlines()
     assert examples
     for example in examples:
         assert (

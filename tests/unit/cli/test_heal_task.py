@@ -84,7 +84,7 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
     assert caught.value.todo == ("start it", "when c can be reached, run: kubedrill heal --name c")
 
 
-def test_a_damaged_file_of_a_foreign_cluster_is_said(
+def test_a_damaged_file_of_a_foreign_cluster_is_reported(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))

@@ -67,7 +67,7 @@ def test_dry_runs_only_what_reads(
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
         ("--dry down", "remove cluster 'lab' with"),
         ("-R down --name shop", "remove cluster 'shop' with"),
@@ -90,10 +90,10 @@ def test_dry_runs_only_what_reads(
     ],
 )
 def test_dry_names_the_change(
-    typed: str, said: str, ran: Ran, capsys: pytest.CaptureFixture[str]
+    typed: str, message: str, ran: Ran, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert (status_of(*typed.split()), ran) == (0, [])
-    assert said in capsys.readouterr().out
+    assert message in capsys.readouterr().out
 
 
 def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,9 +121,9 @@ def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> 
 )
 def test_h_is_help(typed: str, ran: Ran, capsys: pytest.CaptureFixture[str]) -> None:
     assert (status_of(*typed.split()), ran) == (0, [])
-    said = capsys.readouterr().out
-    assert said.startswith("Usage:")
-    assert "-h" not in said.replace(",", " ").split()
+    output = capsys.readouterr().out
+    assert output.startswith("Usage:")
+    assert "-h" not in output.replace(",", " ").split()
 
 
 @pytest.mark.parametrize(
@@ -188,10 +188,10 @@ def test_a_flag_without_effect_says_so(
 def test_the_help_promises_only_what_holds(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         main.program().run(["kubedrill", "remove-node", "--help"])
-    said = capsys.readouterr().out
-    assert "change nothing" in said
+    output = capsys.readouterr().out
+    assert "change nothing" in output
     assert not any(
-        flag in said for flag in ("--warn-only", "--command-timeout", "sudo", "--config")
+        flag in output for flag in ("--warn-only", "--command-timeout", "sudo", "--config")
     )
 
 

@@ -115,7 +115,7 @@ class TestDrop:
         capsys: Capture,
     ) -> None:
         first, second = leave("change a flag"), leave("cut a cable")
-        world.mended()
+        world.clear_failures()
         dropping.drop(Console(), "", first)
         assert Journal.of("lab").ids() == [second]
         assert world.provider.events == []

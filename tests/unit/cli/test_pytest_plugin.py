@@ -256,15 +256,15 @@ class TestADrillThatTheHostCannotPlay:
         )
         assert result.ret == pytest_plugin.INCONCLUSIVE
         cases = ElementTree.parse(junit).iter("testcase")
-        told = {
+        properties = {
             case.get("name"): {
                 item.get("name"): item.get("value") for item in case.iter("property")
             }
             for case in cases
         }
-        assert [told[name].get("verdict") for name in names] == [None, "inconclusive", None]
+        assert [properties[name].get("verdict") for name in names] == [None, "inconclusive", None]
         result.assert_outcomes(passed=2, errors=1)
-        assert told["two"]["reason"].split() == [
+        assert properties["two"]["reason"].split() == [
             "not",
             "on",
             "this",
@@ -335,14 +335,17 @@ class TestVerdicts:
             "wrong": ["failure"],
             "slow-one": ["skipped"],
         }
-        told = {
+        properties = {
             name: {one.get("name"): one.get("value") for one in case.iter("property")}
             for name, case in cases.items()
         }
-        assert (told["bad"]["verdict"], told["unclear"]["verdict"]) == ("failed", "inconclusive")
-        assert (told["unclear"]["cause"], told["nowhere"]["cause"]) == ("", "other")
-        assert told["bad"]["reason"] == "why bad\nreport: /runs/one/index.html"
-        for name, said in {
+        assert (properties["bad"]["verdict"], properties["unclear"]["verdict"]) == (
+            "failed",
+            "inconclusive",
+        )
+        assert (properties["unclear"]["cause"], properties["nowhere"]["cause"]) == ("", "other")
+        assert properties["bad"]["reason"] == "why bad\nreport: /runs/one/index.html"
+        for name, expected in {
             "bad": [
                 "the cluster did not do what it requires",
                 "why bad",
@@ -360,13 +363,13 @@ class TestVerdicts:
             "wrong": ["IndexError", "a bug of the drill"],
         }.items():
             text = cases[name][-1].text or ""
-            assert not [part for part in said if part not in text], text
+            assert not [part for part in expected if part not in text], text
         suite = next(root.iter("testsuite"))
         assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("2", "2", "1")
-        silent = {name for name in cases if told[name].get("verdict") == "inconclusive"}
+        silent = {name for name in cases if properties[name].get("verdict") == "inconclusive"}
         assert silent == {"unclear", "nowhere"}
 
-    def test_a_verdict_is_told_without_a_traceback(
+    def test_a_verdict_is_reported_without_a_traceback(
         self, pytester: pytest.Pytester, fakes: Fakes
     ) -> None:
         write(pytester, scenarios__x=drills(bad="failed", unclear="inconclusive"))
@@ -379,9 +382,9 @@ class TestVerdicts:
     def test_what_to_do_is_shown(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
         """On the terminal, and in the JUnit file that `matrix --run` reads."""
         write(pytester, scenarios__x=drills(nowhere="no cluster", broken="no kubeconfig"))
-        told = [pytester.runpytest("scenarios", "--junitxml=out.xml").stdout.str()]
-        told.append((pytester.path / "out.xml").read_text())
-        for text in told:
+        outputs = [pytester.runpytest("scenarios", "--junitxml=out.xml").stdout.str()]
+        outputs.append((pytester.path / "out.xml").read_text())
+        for text in outputs:
             assert "see `kubedrill status`" in text
             assert "run: kubedrill down" in text
 

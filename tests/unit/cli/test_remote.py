@@ -37,7 +37,7 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     monkeypatch.setattr(
         remote.Login, "of", lambda context, file: f"{context} in {file or 'the usual files'}"
     )
-    monkeypatch.setattr(remote.foreign, "attach", lambda *told: told)
+    monkeypatch.setattr(remote.foreign, "attach", lambda *message: message)
     return seen
 
 
@@ -56,7 +56,9 @@ def test_which_cluster_is_measured(ran: list[Any], flags: dict[str, str], cluste
 
 
 @pytest.mark.parametrize("wrong", [{"name": "lab", "context": "shop"}, {"seconds": "soon"}])
-def test_mistakes_are_told_before_anything_begins(ran: list[Any], wrong: dict[str, str]) -> None:
+def test_mistakes_are_reported_before_anything_begins(
+    ran: list[Any], wrong: dict[str, str]
+) -> None:
     with pytest.raises(InvalidSpec):
         remote.measure(Console(), **{**FLAGS, **wrong})
     assert ran == []
@@ -78,7 +80,7 @@ def test_the_image_goes_to_a_registry_or_a_file(
     )
     monkeypatch.setattr(remote.build, "upgrade_bundle", lambda *_: (None, bundle))
     monkeypatch.setattr(
-        remote.push, "push", lambda file, *told: pushed.append((file.read_text(), *told[:3]))
+        remote.push, "push", lambda file, *message: pushed.append((file.read_text(), *message[:3]))
     )
     remote.export_probe_image(Console(), target, overwrite=True)
     if target.endswith(".tar"):

@@ -13,7 +13,7 @@ ROLE = "arn:aws:sts::123456789012:assumed-role/admin/jane-1717"
 
 
 @pytest.mark.parametrize(
-    ("user", "groups", "told"),
+    ("user", "groups", "expected"),
     [
         (ROLE, "system:authenticated sre", "your groups: sre)"),
         (ROLE, "system:authenticated", "none; an access entry"),
@@ -23,7 +23,7 @@ ROLE = "arn:aws:sts::123456789012:assumed-role/admin/jane-1717"
 def test_a_name_that_changes_with_each_session(
     user: str,
     groups: str,
-    told: str,
+    expected: str,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -32,5 +32,5 @@ def test_a_name_that_changes_with_each_session(
     remote_doctor.print_rbac("shop", "", allow="", user="")
     out, err = capsys.readouterr()
     assert any(one["kind"] == "ClusterRoleBinding" for one in yaml.safe_load_all(out))
-    assert told in err
-    assert ("--user group:NAME" in err) is bool(told)
+    assert expected in err
+    assert ("--user group:NAME" in err) is bool(expected)

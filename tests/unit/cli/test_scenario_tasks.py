@@ -40,7 +40,7 @@ def tasks() -> ModuleType:
 def handler(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     """Each task says what SIGTERM does; not beyond its test.
 
-    A task that runs by mistake finds no engine.
+    A task that runs by mistake finds no Docker.
     """
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
     before = signal.getsignal(signal.SIGTERM)
@@ -116,7 +116,7 @@ class TestDrills:
 
 class TestMistyped:
     @pytest.mark.parametrize(
-        ("typed", "said"),
+        ("typed", "expected"),
         [
             (["helo"], ["'helo'; did you mean 'hello'?"]),
             (
@@ -133,7 +133,7 @@ class TestMistyped:
         monkeypatch: pytest.MonkeyPatch,
         capsys: pytest.CaptureFixture[str],
         typed: list[str],
-        said: list[str],
+        expected: list[str],
     ) -> None:
         argv = ["invoke", "scenario", *typed]
         monkeypatch.setattr(sys, "argv", argv)
@@ -142,11 +142,11 @@ class TestMistyped:
             Program(namespace=Collection.from_module(tasks)).run(argv)
         printed = capsys.readouterr()
         assert ended.value.code == 2, printed
-        assert not [line for line in said if line not in printed.err], printed.err
+        assert not [line for line in expected if line not in printed.err], printed.err
         assert "Traceback" not in printed.out + printed.err
 
 
-def test_who_is_told_to_end_twice_removes_what_it_removes() -> None:
+def test_who_is_signalled_to_end_twice_removes_what_it_removes() -> None:
     """As `timeout` does: it tells the process, and then its group."""
     done: list[str] = []
 
@@ -174,9 +174,9 @@ def test_a_file_of_root_is_no_traceback(
     with pytest.raises(SystemExit) as ended:
         body()
     assert ended.value.code == 1
-    said = capsys.readouterr().err
-    assert "/home/me/lab.lock" in said
-    assert f"'{tmp_path}/my state/kubedrill'" in said
+    output = capsys.readouterr().err
+    assert "/home/me/lab.lock" in output
+    assert f"'{tmp_path}/my state/kubedrill'" in output
     assert not (tmp_path / "my state").exists()
 
 

@@ -110,7 +110,7 @@ def test_the_tests_are_not_installed(monkeypatch: pytest.MonkeyPatch) -> None:
         testing.test(Console(), **FLAGS)
 
 
-def test_an_environment_without_xdist_is_told_how_to_get_it(
+def test_an_environment_without_xdist_is_advised_how_to_get_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
@@ -129,12 +129,12 @@ def test_those_in_an_emulated_host_run_alone(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize(
-    ("processor", "unit", "said"),
+    ("processor", "unit", "message"),
     [("hello", False, "takes amd64 or arm64"), ("amd64", True, "combined with --unit")],
 )
 def test_a_wrong_request_for_a_host_starts_nothing(
-    ran: list[Any], processor: str, unit: bool, said: str
+    ran: list[Any], processor: str, unit: bool, message: str
 ) -> None:
-    with pytest.raises(InvalidSpec, match=said):
+    with pytest.raises(InvalidSpec, match=message):
         testing.run_in_emulated_host(processor, "", {"unit": unit})
     assert ran == []

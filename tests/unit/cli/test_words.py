@@ -21,7 +21,7 @@ from kubedrill.system import paths, shell
 def handler(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     """Each task says what SIGTERM does; not beyond its test.
 
-    A task that runs by mistake finds no engine.
+    A task that runs by mistake finds no Docker.
     """
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
     before = signal.getsignal(signal.SIGTERM)

@@ -255,7 +255,7 @@ def module() -> ModuleType:
 
 class TestDrill:
     def test_what_kubeadm_tells_of_certificates(self) -> None:
-        told = {
+        expirations = {
             "certificates": [
                 {"name": "admin.conf", "residualTime": 31535999, "missing": False},
                 {"name": "apiserver", "residualTime": -3},
@@ -263,7 +263,7 @@ class TestDrill:
             ],
             "certificateAuthorities": [{"name": "ca", "residualTime": 315359999}],
         }
-        assert module().parse_seconds_left(json.dumps(told)) == {
+        assert module().parse_seconds_left(json.dumps(expirations)) == {
             "admin.conf": 31535999,
             "apiserver": -3,
         }

@@ -1,5 +1,5 @@
 """The drill of a cold restart: what it compares before and after, its limits,
-and the engine that it stops.
+and Docker that it stops.
 """
 
 from __future__ import annotations
@@ -117,8 +117,8 @@ def lab(drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
 
 
 @pytest.fixture
-def engine(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
-    """The containers of an engine that is ours, with their states;
+def docker(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
+    """The containers of a Docker daemon that is ours, with their states;
     those of the cluster are among them.
     """
     containers = dict.fromkeys(NODES, "running")
@@ -216,11 +216,11 @@ def test_each_size_has_the_same_limit(
     assert lab.limits == [limit, limit]
 
 
-class TestEngine:
+class TestDocker:
     def test_it_is_stopped_and_started_with_the_undo_on_disk(
-        self, drill: ModuleType, lab: FakeLab, engine: dict[str, str]
+        self, drill: ModuleType, lab: FakeLab, docker: dict[str, str]
     ) -> None:
-        engine["of-yesterday"] = "exited"
+        docker["of-yesterday"] = "exited"
         drill.run(lab, docker=True)
         assert lab.faults[-1] == StopDocker(tuple(node.name for node in lab.cluster.nodes))
         assert lab.happened[-4:] == ["stopped", "started", "started", "undone"]
@@ -228,9 +228,9 @@ class TestEngine:
 
     @pytest.mark.parametrize("state", ["running", "paused", "restarting"])
     def test_another_container_that_would_end_is_a_reason_not_to_begin(
-        self, drill: ModuleType, lab: FakeLab, engine: dict[str, str], state: str
+        self, drill: ModuleType, lab: FakeLab, docker: dict[str, str], state: str
     ) -> None:
-        engine["somebody-s"] = state
+        docker["somebody-s"] = state
         with pytest.raises(Inconclusive, match="somebody-s"):
             drill.run(lab, docker=True)
         assert lab.faults == []
@@ -239,21 +239,21 @@ class TestEngine:
         self,
         drill: ModuleType,
         lab: FakeLab,
-        engine: dict[str, str],
+        docker: dict[str, str],
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setattr(
-            drill.lifecycle, "start", lambda *_: engine.update({"somebody-s": "running"})
+            drill.lifecycle, "start", lambda *_: docker.update({"somebody-s": "running"})
         )
         with pytest.raises(Inconclusive, match="somebody-s"):
             drill.run(lab, docker=True)
         assert "stopped" not in lab.happened
 
-    def test_an_engine_that_is_not_ours(
+    def test_a_docker_that_is_not_ours(
         self,
         drill: ModuleType,
         lab: FakeLab,
-        engine: dict[str, str],
+        docker: dict[str, str],
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         def refuse() -> int:
@@ -274,7 +274,7 @@ class TestEngine:
         self,
         drill: ModuleType,
         lab: FakeLab,
-        engine: dict[str, str],
+        docker: dict[str, str],
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         def stop() -> None:

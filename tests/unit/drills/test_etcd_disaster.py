@@ -139,7 +139,7 @@ class TestRejoin:
         self, node: Node, cluster: Cluster, runs: bool, manifest: bool, begins: str
     ) -> None:
         """The kubelet starts one that ended often up to 5 minutes later;
-        a computer for etcd alone has none.
+        a host for etcd alone has none.
         """
         if manifest:
             node.put("kubernetes/manifests/kube-apiserver.yaml")

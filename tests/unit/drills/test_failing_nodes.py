@@ -31,7 +31,7 @@ def sum_up_sickness(lab: SimpleNamespace, *, is_routed: bool) -> str:
     return drill.format_summary(lab, drill.Aftermath(10, (70, 74), 308, is_routed), 1.25)
 
 
-def test_a_sick_node_is_told_with_its_harm_its_eviction_and_its_cure() -> None:
+def test_a_sick_node_is_reported_with_its_harm_its_eviction_and_its_cure() -> None:
     lab = lab_with("xxx.x.xx")
     assert sum_up_sickness(lab, is_routed=True) == (
         "2 of 4 requests still failed 60 s after the death, when a clean one would have been over; "

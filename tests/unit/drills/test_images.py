@@ -69,7 +69,7 @@ class CacheLab(DrillLab):
     """
 
     def __init__(self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.told: list[str] = []
+        self.actions: list[str] = []
         self.held: dict[str, list[str]] = {"upstream": [], "cache": []}
         self.pointed = False
         self.image = "old"
@@ -80,7 +80,7 @@ class CacheLab(DrillLab):
         monkeypatch.setattr(
             drill.registry,
             "serve",
-            lambda node, one, _: self.told.append(f"serve {one.name} {one.url}"),
+            lambda node, one, _: self.actions.append(f"serve {one.name} {one.url}"),
         )
         monkeypatch.setattr(
             drill.registry, "point", lambda nodes, source, lab, cache: self.point(cache.url)
@@ -97,7 +97,7 @@ class CacheLab(DrillLab):
         )
 
     def point(self, url: str) -> None:
-        self.told.append(f"point {url}")
+        self.actions.append(f"point {url}")
         self.pointed = True
 
     def set(self, image: str) -> None:
@@ -133,7 +133,7 @@ class CacheLab(DrillLab):
         return Result(0, "", "")
 
     def fault(self, *faults: object) -> contextlib.AbstractContextManager[None]:
-        self.told += map(str, faults)
+        self.actions += map(str, faults)
         return contextlib.nullcontext()
 
     def expect(
@@ -165,13 +165,14 @@ class TestPullThrough:
         self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         lab = self.drilled(drill, monkeypatch, pointed=True)
-        assert [line for line in lab.told if not line.startswith("let ")] == [
+        assert [line for line in lab.actions if not line.startswith("let ")] == [
             "serve upstream http://172.28.0.11:5010",
             "serve cache http://172.28.0.11:5011",
             "point http://172.28.0.11:5011",
         ]
         assert (
-            lab.told[0] == "let lab-control-plane-1 run the registries upstream, cache for a while"
+            lab.actions[0]
+            == "let lab-control-plane-1 run the registries upstream, cache for a while"
         )
         assert len(lab.required) == 6
         assert [text for text, ok in lab.required.items() if not ok] == []

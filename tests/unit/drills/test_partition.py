@@ -244,7 +244,7 @@ def unmet(lab: FakeLab) -> list[str]:
     return [text for text, ok in lab.required.items() if not ok]
 
 
-def test_an_unanswered_write_may_come_to_be_after_the_heal_and_is_told(
+def test_an_unanswered_write_may_come_to_be_after_the_heal_and_is_reported(
     drill: ModuleType, lab: FakeLab
 ) -> None:
     lab.etcd.there = {name: ["minority-in-2"] for name in PLANES}
@@ -262,7 +262,7 @@ def test_a_refused_write_that_comes_to_be_is_noticed(drill: ModuleType, lab: Fak
     assert unmet(lab) == ["no write that the minority refused was done later"]
 
 
-def test_control_planes_that_tell_different_stories_are_noticed(
+def test_control_planes_that_tell_different_histories_are_noticed(
     drill: ModuleType, lab: FakeLab
 ) -> None:
     lab.etcd.there = {PLANES[1]: ["minority-in-2"]}
@@ -271,7 +271,7 @@ def test_control_planes_that_tell_different_stories_are_noticed(
 
 
 @pytest.mark.parametrize(
-    ("said", "refused"),
+    ("output", "refused"),
     [
         (
             'Post "https://172.28.0.11:6443/api": net/http: '
@@ -289,9 +289,9 @@ def test_control_planes_that_tell_different_stories_are_noticed(
         ('Error from server (AlreadyExists): configmaps "minority-in-1" already exists', True),
     ],
 )
-def test_only_what_was_answered_is_refused(drill: ModuleType, said: str, refused: bool) -> None:
-    assert drill.WriteAttempt("x", False, said).refused is refused
-    assert not drill.WriteAttempt("x", True, said).refused
+def test_only_what_was_answered_is_refused(drill: ModuleType, output: str, refused: bool) -> None:
+    assert drill.WriteAttempt("x", False, output).refused is refused
+    assert not drill.WriteAttempt("x", True, output).refused
 
 
 def test_nobody_elected_is_noticed_although_the_old_leader_may_think_it_leads(
@@ -308,7 +308,7 @@ def test_in_its_control_the_network_stays_as_it_is(drill: ModuleType, lab: FakeL
 
 
 @pytest.mark.parametrize(
-    "said",
+    "output",
     [
         "",
         "[]",
@@ -322,6 +322,6 @@ def test_in_its_control_the_network_stays_as_it_is(drill: ModuleType, lab: FakeL
         ),
     ],
 )
-def test_a_member_that_cannot_be_asked_does_not_lead(said: str) -> None:
-    provider = FakeProvider(script=lambda _node, _call: Result(0, said, ""))
+def test_a_member_that_cannot_be_asked_does_not_lead(output: str) -> None:
+    provider = FakeProvider(script=lambda _node, _call: Result(0, output, ""))
     assert not etcd.leads(provider.lab(planes=1).nodes[0])

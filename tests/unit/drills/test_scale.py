@@ -12,7 +12,7 @@ from types import ModuleType, SimpleNamespace
 import loading
 import pytest
 from drill_lab import DrillLab
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.client import NodeSnapshot, PodSnapshot
@@ -174,7 +174,7 @@ def make(monkeypatch: pytest.MonkeyPatch) -> Make:
         monkeypatch.setattr(scaling, "remove", made.remove)
         monkeypatch.setattr(
             "kubedrill.cluster.operate.cluster.local_platform",
-            lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
+            lambda _: Platform(FakeDocker(made.provider), made.provider, frozenset()),
         )
         monkeypatch.setattr("kubedrill.cluster.operate.cluster.attach", made.there)
         monkeypatch.setattr(

@@ -24,7 +24,7 @@ from kubedrill.system.errors import KubedrillError
 make, world = lab_world.make, lab_world.world  # fixtures
 
 
-class Told:
+class DrillCalls:
     """What the drill did, and what was in the journal then."""
 
     def __init__(self, world: World) -> None:
@@ -49,8 +49,8 @@ def drill() -> ModuleType:
 
 
 @pytest.fixture
-def told(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> Told:
-    made = Told(world)
+def calls(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> DrillCalls:
+    made = DrillCalls(world)
     place = SimpleNamespace(provider=world.provider, docker=None, missing=())
     monkeypatch.setattr("kubedrill.cluster.operate.cluster.local_platform", lambda _: place)
     monkeypatch.setattr(checkpoints, "create", lambda *_, **__: made.do("checkpoint"))
@@ -64,57 +64,59 @@ def told(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> To
 WAY = [PutBack("before-upgrade")]
 
 
-def test_its_way_back_is_on_disk_before_anything_is_changed(drill: ModuleType, told: Told) -> None:
+def test_its_way_back_is_on_disk_before_anything_is_changed(
+    drill: ModuleType, calls: DrillCalls
+) -> None:
     with pytest.raises(KubedrillError, match="no upgrade"):
-        drill.upgrade.body(told.world.lab)
-    assert told.did == [("checkpoint", WAY), ("upgrade", WAY), ("put back", WAY)]
-    assert told.world.journal.is_empty()
+        drill.upgrade.body(calls.world.lab)
+    assert calls.did == [("checkpoint", WAY), ("upgrade", WAY), ("put back", WAY)]
+    assert calls.world.journal.is_empty()
 
 
-def test_it_goes_back_from_half_a_checkpoint(drill: ModuleType, told: Told) -> None:
-    told.cannot = "checkpoint"
+def test_it_goes_back_from_half_a_checkpoint(drill: ModuleType, calls: DrillCalls) -> None:
+    calls.cannot = "checkpoint"
     with pytest.raises(KubedrillError, match="no checkpoint"):
-        drill.upgrade.body(told.world.lab)
-    assert [what for what, _ in told.did] == ["checkpoint", "put back"]
-    assert told.world.journal.is_empty()
+        drill.upgrade.body(calls.world.lab)
+    assert [what for what, _ in calls.did] == ["checkpoint", "put back"]
+    assert calls.world.journal.is_empty()
 
 
-def test_a_way_back_that_fails_is_left_for_heal(drill: ModuleType, told: Told) -> None:
-    told.cannot = "put back"
+def test_a_way_back_that_fails_is_left_for_heal(drill: ModuleType, calls: DrillCalls) -> None:
+    calls.cannot = "put back"
     with pytest.raises(HealFailed, match="kubedrill heal"):
-        drill.upgrade.body(told.world.lab)
-    assert [entry.whole for entry in told.world.journal.read()[0]] == WAY
+        drill.upgrade.body(calls.world.lab)
+    assert [entry.whole for entry in calls.world.journal.read()[0]] == WAY
 
 
 def test_a_checkpoint_that_is_there_is_nobody_s_to_remove(
-    drill: ModuleType, told: Told, monkeypatch: pytest.MonkeyPatch
+    drill: ModuleType, calls: DrillCalls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
         checkpoints, "listed", lambda *_: [Checkpoint("before-upgrade", 0.0, (), 0)]
     )
     with pytest.raises(Inconclusive) as caught:
-        drill.upgrade.body(told.world.lab)
+        drill.upgrade.body(calls.world.lab)
     assert "kubedrill restore before-upgrade --name lab" in str(caught.value)
     assert "kubedrill checkpoint --remove before-upgrade --name lab" in str(caught.value)
-    assert told.did == []
-    assert told.world.journal.is_empty()
+    assert calls.did == []
+    assert calls.world.journal.is_empty()
 
 
 def test_it_rolls_back_no_data_of_the_user(
-    drill: ModuleType, told: Told, monkeypatch: pytest.MonkeyPatch
+    drill: ModuleType, calls: DrillCalls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(user_data, "stored", lambda _: ["the volume of shop/data"])
     with pytest.raises(Inconclusive, match="the volume of shop/data"):
-        drill.upgrade.body(told.world.lab)
-    assert told.did == []
+        drill.upgrade.body(calls.world.lab)
+    assert calls.did == []
 
 
-def test_pods_have_no_way_back(drill: ModuleType, told: Told) -> None:
-    lab = told.world.lab
+def test_pods_have_no_way_back(drill: ModuleType, calls: DrillCalls) -> None:
+    lab = calls.world.lab
     lab.cluster = replace(
         lab.cluster, spec=lab.cluster.spec.model_copy(update={"provider": "kubernetes"})
     )
     with pytest.raises(Inconclusive, match="pods, which have no checkpoints"):
         drill.upgrade.body(lab)
-    assert told.did == []
-    assert told.world.journal.is_empty()
+    assert calls.did == []
+    assert calls.world.journal.is_empty()

@@ -24,7 +24,7 @@ def test_those_without_a_verdict_and_those_not_begun() -> None:
     ]
 
 
-def test_nothing_else_is_told() -> None:
+def test_nothing_else_is_reported() -> None:
     assert (
         annotations.warnings([])
         == annotations.warnings([("a", "no browser"), ("b", "in VMs")])

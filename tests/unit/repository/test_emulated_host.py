@@ -53,13 +53,16 @@ def is_running(pid: int) -> bool:
 @pytest.mark.skipif(sys.platform != "linux", reason="emulated hosts need Linux")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_the_emulator_ends_with_the_tests(tmp_path: Path, number: int) -> None:
-    said = tmp_path / "pid"
-    said.touch()
-    argv = [sys.executable, "-c", STARTER, str(paths.repository() / "tests"), str(said)]
+    pid_file = tmp_path / "pid"
+    pid_file.touch()
+    argv = [sys.executable, "-c", STARTER, str(paths.repository() / "tests"), str(pid_file)]
     starter = shell.start_daemon(argv, tmp_path / "log")
     pid = int(
         until(
-            said.read_text, lambda text: (text.endswith("\n"), text), within=120, what="it starts"
+            pid_file.read_text,
+            lambda text: (text.endswith("\n"), text),
+            within=120,
+            what="it starts",
         )
     )
     assert is_running(pid)
@@ -182,7 +185,7 @@ def test_drills_find_their_plugin_in_the_host(tmp_path: Path) -> None:
     ]
 
 
-def test_an_ordinary_user_is_told_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_ordinary_user_is_advised_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Prerequisite, "installed", lambda one: one.package != "libfaketime")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     with pytest.raises(MissingPrerequisite) as caught:

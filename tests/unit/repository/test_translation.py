@@ -62,7 +62,7 @@ def test_a_translation_in_step() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "said"),
+    ("old", "new", "message"),
     [
         ("## 任务\n", "", "heading 2: '## Tasks' is translated by 'nothing'"),
         ("## 任务\n", "### 任务\n", "heading 2: '## Tasks' is translated by '### 任务'"),
@@ -91,10 +91,10 @@ def test_a_translation_in_step() -> None:
         (", `stop`", "", "lacks the row of a table '`down [a \\\\| b]`, `stop`'"),
     ],
 )
-def test_what_is_out_of_step_is_named(old: str, new: str, said: str) -> None:
+def test_what_is_out_of_step_is_named(old: str, new: str, message: str) -> None:
     assert old in CHINESE
     problems = readmes.missing(ENGLISH, CHINESE.replace(old, new))
-    assert said in "\n".join(problems)
+    assert message in "\n".join(problems)
 
 
 def test_it_says_where() -> None:

@@ -1,4 +1,4 @@
-"""What users read has the field's words."""
+"""What users read, and the names in the code, have the field's words."""
 
 from __future__ import annotations
 
@@ -32,6 +32,11 @@ KEPT = (
 )
 # The word in its everyday sense, and not for an outage.
 KEPT += ("close a gap of",)
+# Not these in a name, but: output or message; expected or reported; host or node.
+PRIVATE_IN_NAMES = {"said", "told", "computer", "computers"}
+# A key of the JSON that `inspect` prints.
+KEPT_NAMES = {"told_by"}
+DIRECTORIES_WITH_CHECKED_NAMES = ("tests",)
 
 
 def _strings(file: Path) -> Iterator[str]:
@@ -79,4 +84,28 @@ def test_no_private_word() -> None:
         for file, text in _texts()
         if (word := PRIVATE.search(text)) and not any(kept in text for kept in KEPT)
     ]
+    assert found == []
+
+
+def _names(file: Path) -> set[str]:
+    """Return a module's own name, and all identifiers in it."""
+    names = {file.stem}
+    for node in ast.walk(ast.parse(file.read_text())):
+        if not isinstance(node, ast.Constant):
+            names.update(value for _, value in ast.iter_fields(node) if isinstance(value, str))
+    return names
+
+
+def _words(name: str) -> set[str]:
+    return {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])", name)}
+
+
+@pytest.mark.parametrize("directory", DIRECTORIES_WITH_CHECKED_NAMES)
+def test_no_private_word_in_a_name(directory: str) -> None:
+    found = []
+    for file in (ROOT / directory).rglob("*.py"):
+        if file.is_relative_to(ROOT / "tests" / "data"):
+            continue
+        private = [name for name in _names(file) - KEPT_NAMES if _words(name) & PRIVATE_IN_NAMES]
+        found += [f"{file.relative_to(ROOT)}: {name}" for name in private]
     assert found == []

@@ -81,7 +81,7 @@ def test_an_error_survives_a_pool_of_processes() -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "message",
     [
         (
             'Error from server (Forbidden): error when creating "STDIN": pods "a" is forbidden: '
@@ -94,8 +94,8 @@ def test_an_error_survives_a_pool_of_processes() -> None:
         ),
     ],
 )
-def test_the_first_line_has_the_reason_of_the_api(said: str) -> None:
+def test_the_first_line_has_the_reason_of_the_api(message: str) -> None:
     error = CommandFailed(
-        "kubectl apply -f -", 1, f"namespace/drill created\n{said}\n", "lab-control-plane-1"
+        "kubectl apply -f -", 1, f"namespace/drill created\n{message}\n", "lab-control-plane-1"
     )
-    assert error.what == f"a command failed on lab-control-plane-1 (exit status 1): {said}"
+    assert error.what == f"a command failed on lab-control-plane-1 (exit status 1): {message}"

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import facts
@@ -45,16 +45,16 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
 
     provider: Any = SimpleNamespace(used_subnets=used, create_network=create)
     made_of: Any = SimpleNamespace(source="modules", parts=())
-    engine: Any = FakeEngine(FakeProvider())
+    docker: Any = FakeDocker(FakeProvider())
 
     def make(spec: ClusterSpec) -> None:
-        new_cluster.create_network(Platform(engine, provider, frozenset()), spec, made_of, {})
+        new_cluster.create_network(Platform(docker, provider, frozenset()), spec, made_of, {})
 
     parallel.each(make, [ClusterSpec(name=name) for name in ("one", "two")])
     assert len(set(made)) == 2
 
 
-def test_a_turn_that_never_comes_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_turn_that_never_comes_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(locks, "_TURN_SECONDS", 0.05)
     with (
         locks.lock_briefly("networks"),

@@ -176,8 +176,8 @@ def test_an_error_in_a_block_begins_nothing_new_and_waits_for_what_runs() -> Non
 def test_a_block_waits_for_its_calls_and_leaves_their_errors_to_the_reader() -> None:
     with parallel.ThreadPool(1) as pool:
         failed = pool.start(shell.run, ["false"])
-        said = pool.start(shell.run, ["sh", "-c", "sleep 0.1; echo done"])
-    assert said.result(timeout=0).stdout == "done\n"
+        future = pool.start(shell.run, ["sh", "-c", "sleep 0.1; echo done"])
+    assert future.result(timeout=0).stdout == "done\n"
     assert isinstance(failed.exception(timeout=0), KubedrillError)
 
 

@@ -160,16 +160,16 @@ def test_interactive_gives_the_status(status: int) -> None:
     assert shell.run_on_terminal(["sh", "-c", f"exit {status}"]) == shell.TerminalExit(status)
 
 
-@pytest.mark.parametrize("told", [signal.SIGINT, signal.SIGTERM])
-def test_one_that_the_user_ends_is_told_apart_from_one_that_ends_like_it(
-    told: signal.Signals,
+@pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM])
+def test_one_that_the_user_ends_is_distinguished_from_one_that_ends_like_it(
+    sent: signal.Signals,
 ) -> None:
     """Ctrl-C reaches both processes; SIGTERM this one alone, which passes it on as Ctrl-C."""
     caught = f"$((0x$(sed -n 's/^SigCgt:[[:space:]]*//p' /proc/{os.getpid()}/status) & 0x4000))"
-    too = "kill -INT $$; " if told == signal.SIGINT else ""
+    too = "kill -INT $$; " if sent == signal.SIGINT else ""
     script = f"""trap 'exit 2' INT
         until [ {caught} != 0 ]; do :; done     # until it is ready for SIGTERM
-        kill -{int(told)} {os.getpid()}; {too}while :; do :; done"""
+        kill -{int(sent)} {os.getpid()}; {too}while :; do :; done"""
     before = signal.signal(signal.SIGTERM, signal.SIG_DFL)
     # As in what a script puts into the background; a command that inherits that could not be ended.
     ignored = signal.signal(signal.SIGINT, signal.SIG_IGN)

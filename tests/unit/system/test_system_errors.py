@@ -1,4 +1,4 @@
-"""Faults of this computer end as an error with a next step, not as a traceback."""
+"""Faults of this host end as an error with a next step, not as a traceback."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from kubedrill.system.errors import KubedrillError, MissingPrerequisite
 
 
 @pytest.mark.parametrize(
-    ("number", "said"),
+    ("number", "message"),
     [
         (errno.ENOSPC, "full"),
         (errno.EDQUOT, "quota"),
@@ -28,7 +28,7 @@ from kubedrill.system.errors import KubedrillError, MissingPrerequisite
     ],
 )
 def test_a_task_names_the_cause_and_the_next_step(
-    number: int, said: str, capsys: pytest.CaptureFixture[str]
+    number: int, message: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     @invoke.handle_errors
     def body() -> None:
@@ -38,19 +38,21 @@ def test_a_task_names_the_cause_and_the_next_step(
         body()
     printed = capsys.readouterr().err
     assert ended.value.code == 1
-    assert said in printed.splitlines()[0]
+    assert message in printed.splitlines()[0]
     assert "/home/me/a-file" in printed
     assert "  -> " in printed
 
 
-def test_a_limit_of_processes_is_told() -> None:
+def test_a_limit_of_processes_is_reported() -> None:
     found = system_errors.explain_error(RuntimeError("can't start new thread"))
     assert found is not None
     assert "threads" in found.what
     assert system_errors.explain_error(RuntimeError("a mistake")) is None
 
 
-def test_a_folder_that_was_removed_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_folder_that_was_removed_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "gone").mkdir()
     monkeypatch.chdir(tmp_path / "gone")
     (tmp_path / "gone").rmdir()
@@ -100,7 +102,7 @@ def test_the_doctor_looks_without_creating_anything(
 
 
 @pytest.mark.parametrize("needs", [paths.state, paths.cache, kubeconfig_files.list_paths])
-def test_an_unknown_user_without_a_home_is_told(
+def test_an_unknown_user_without_a_home_is_reported(
     needs: Callable[[], object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def unknown() -> Path:

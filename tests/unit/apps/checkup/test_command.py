@@ -74,11 +74,11 @@ def test_nothing_found_says_what_was_examined_and_what_was_not(checkup: Checkup)
     worker = marked(deployment(), name="worker", namespace="mail")
     idle, system = marked(deployment(0), name="idle"), marked(deployment(), namespace="kube-system")
     outside = {**marked(SERVICE, name="bank"), "spec": {"type": "ExternalName"}}
-    status, said = checkup(deployment(), *ALL, worker, idle, system, outside)
-    assert (status, said.splitlines()[0]) == (0, "nothing found in 1 workload behind a Service")
-    assert "examined: 1 workload behind a Service (shop/cart), and 1 PodDisruptionBudget" in said
+    status, output = checkup(deployment(), *ALL, worker, idle, system, outside)
+    assert (status, output.splitlines()[0]) == (0, "nothing found in 1 workload behind a Service")
+    assert "examined: 1 workload behind a Service (shop/cart), and 1 PodDisruptionBudget" in output
     left_out = [
-        line.rpartition(": ")[2] for line in said.splitlines() if line.startswith("left out")
+        line.rpartition(": ")[2] for line in output.splitlines() if line.startswith("left out")
     ]
     assert left_out == ["mail/worker", "shop/idle", "shop/bank", "kube-system"]
 
@@ -87,11 +87,11 @@ def test_nothing_found_says_what_was_examined_and_what_was_not(checkup: Checkup)
 def test_a_forbidden_kind_prevents_a_pass_until_it_is_accepted(checkup: Checkup, form: str) -> None:
     forbidden = ["nodes", "networkpolicies"]
     gate = CheckupGate(["unread:nodes"])
-    status, said = checkup(deployment(), *ALL, forbidden=forbidden, form=form, gate=gate)
+    status, output = checkup(deployment(), *ALL, forbidden=forbidden, form=form, gate=gate)
     assert status == 3
-    assert "accepted as unread:nodes" in said
-    assert "--accept unread:networkpolicies" in said
-    assert "inconclusive" in said.lower() or '"executionSuccessful": false' in said
+    assert "accepted as unread:nodes" in output
+    assert "--accept unread:networkpolicies" in output
+    assert "inconclusive" in output.lower() or '"executionSuccessful": false' in output
     gate = CheckupGate([f"unread:{kind}" for kind in forbidden])
     assert checkup(deployment(), *ALL, forbidden=forbidden, form=form, gate=gate)[0] == 0
     assert checkup(deployment(1), *ALL, forbidden=forbidden, form=form)[0] == 1
@@ -102,26 +102,26 @@ def test_a_rollout_that_may_yet_hang_is_named(checkup: Checkup) -> None:
     made["status"]["conditions"] = [
         {"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated"}
     ]
-    status, said = checkup(made, *ALL)
-    assert (status, "a rollout of shop/cart is under way" in said) == (3, True)
+    status, output = checkup(made, *ALL)
+    assert (status, "a rollout of shop/cart is under way" in output) == (3, True)
     assert checkup(made, *ALL, gate=CheckupGate(["rollout:shop/cart"]))[0] == 0
 
 
-def test_a_user_who_may_not_read_pods_is_told_so(checkup: Checkup) -> None:
+def test_a_user_who_may_not_read_pods_is_reported_as_such(checkup: Checkup) -> None:
     with pytest.raises(KubedrillError, match="you may not read the workloads"):
         checkup(deployment(), *ALL, forbidden=["pods"])
 
 
 def test_an_annotation_accepts_a_finding(checkup: Checkup, tmp_path: Path) -> None:
     made = deployment(containers=[without(SERVER, "lifecycle")])
-    status, said = checkup(made, *ALL)
+    status, output = checkup(made, *ALL)
     assert status == 1
-    assert "kubedrill.io/accept=abrupt-end" in said
+    assert "kubedrill.io/accept=abrupt-end" in output
     made = marked(made, annotations={"kubedrill.io/accept": "abrupt-end, one-nod"})
-    status, said = checkup(made, *ALL, patch=str(tmp_path / "fixes.yaml"))
+    status, output = checkup(made, *ALL, patch=str(tmp_path / "fixes.yaml"))
     assert (status, (tmp_path / "fixes.yaml").read_text()) == (0, "")
-    assert "accepted: abrupt-end of shop/cart" in said
-    assert "did you mean 'one-node'" in said
+    assert "accepted: abrupt-end of shop/cart" in output
+    assert "did you mean 'one-node'" in output
 
 
 def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> None:
@@ -131,7 +131,7 @@ def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> Non
         "env": [{"name": "PASSWORD", "value": "hunter2"}],
     }
     file = tmp_path / "fixes.yaml"
-    _, said = checkup(deployment(3, containers=[secret]), autoscaler(3, 9), *ALL, patch=str(file))
+    _, output = checkup(deployment(3, containers=[secret]), autoscaler(3, 9), *ALL, patch=str(file))
     assert yaml.safe_load(file.read_text()) == {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -147,7 +147,7 @@ def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> Non
         },
     }
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
-    assert "applying the patches will replace the pods of shop/cart" in said
+    assert "applying the patches will replace the pods of shop/cart" in output
     checkup(deployment(3, containers=[secret]), autoscaler(3, 9), *ALL, patch=str(file))
     assert list(tmp_path.iterdir()) == [file], "the same content needs no copy"
     checkup(marked(deployment(containers=[secret]), annotations={}), *ALL, patch=str(file))
@@ -157,8 +157,8 @@ def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> Non
 def test_a_file_of_the_users_is_kept(checkup: Checkup, tmp_path: Path) -> None:
     (file := tmp_path / "cart.yaml").write_text("kind: Deployment\n" * 100)
     (tmp_path / "cart.yaml.orig").write_text("older")
-    _, said = checkup(deployment(), SERVICE, *pods("a", "b"), patch=str(file))
-    assert f"now in {file}.orig1" in said
+    _, output = checkup(deployment(), SERVICE, *pods("a", "b"), patch=str(file))
+    assert f"now in {file}.orig1" in output
     assert (tmp_path / "cart.yaml.orig1").read_text() == "kind: Deployment\n" * 100
     assert (tmp_path / "cart.yaml.orig").read_text() == "older"
     assert yaml.safe_load(file.read_text())["kind"] == "PodDisruptionBudget"
@@ -167,12 +167,12 @@ def test_a_file_of_the_users_is_kept(checkup: Checkup, tmp_path: Path) -> None:
 
 def test_nothing_of_helms_is_applied(checkup: Checkup, tmp_path: Path) -> None:
     made = marked(deployment(1), annotations={"meta.helm.sh/release-name": "shop\x1b[2J"})
-    status, said = checkup(made, SERVICE, *pods("a"), patch=str(tmp_path / "fixes.yaml"))
+    status, output = checkup(made, SERVICE, *pods("a"), patch=str(tmp_path / "fixes.yaml"))
     assert (status, (tmp_path / "fixes.yaml").read_text()) == (1, "")
-    assert "Helm owns" in said
-    assert "replicas: 2" in said
-    assert "apply" not in said
-    assert "\x1b" not in said
+    assert "Helm owns" in output
+    assert "replicas: 2" in output
+    assert "apply" not in output
+    assert "\x1b" not in output
 
 
 @pytest.mark.parametrize(
@@ -187,9 +187,9 @@ def test_text_of_the_cluster_stays_one_word_in_a_command(
     checkup: Checkup, path: str, asked: str
 ) -> None:
     server = {**SERVER, "readinessProbe": {"httpGet": {"port": 8080, "path": path}}}
-    _, said = checkup(updated({"type": "Recreate"}, containers=[server]), *ALL)
+    _, output = checkup(updated({"type": "Recreate"}, containers=[server]), *ALL)
     (line,) = [
-        line.partition("to see it: ")[2] for line in said.splitlines() if "to see it" in line
+        line.partition("to see it: ")[2] for line in output.splitlines() if "to see it" in line
     ]
     assert line == shlex.join(
         ["kubedrill", "measure", "--context", "prod", "--service", f"shop/cart:80{asked}"]
@@ -197,17 +197,17 @@ def test_text_of_the_cluster_stays_one_word_in_a_command(
 
 
 def test_no_printed_command_evicts_a_pod_that_can_run_nowhere_else(checkup: Checkup) -> None:
-    _, said = checkup(
+    _, output = checkup(
         deployment(1, nodeSelector={"kubernetes.io/hostname": "a"}), SERVICE, *pods("a")
     )
-    assert "allows only one node" in said
-    assert "to see it" not in said
+    assert "allows only one node" in output
+    assert "to see it" not in output
 
 
 def test_no_printed_command_restarts_a_store(checkup: Checkup) -> None:
     store = {**BARE, "image": "redis"}
-    _, said = checkup(updated({"rollingUpdate": {"maxUnavailable": 2}}, containers=[store]), *ALL)
-    assert "(all-at-once)" in said
-    assert "to see it" not in said
+    _, output = checkup(updated({"rollingUpdate": {"maxUnavailable": 2}}, containers=[store]), *ALL)
+    assert "(all-at-once)" in output
+    assert "to see it" not in output
     with pytest.raises(KubedrillError, match="would lose their local data"):
         checkup(deployment(containers=[store]), *ALL, prove="shop/cart")

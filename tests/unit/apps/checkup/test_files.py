@@ -87,8 +87,8 @@ def found(*objects: dict[str, Any]) -> dict[str, Any]:
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_json_has_each_finding_with_its_place(run: Run, encoding: str) -> None:
     Path("a.yaml").write_bytes(WEAK.replace("\n", "\r\n").encode(encoding))
-    status, said = run("--filename", "a.yaml", "--format", "json", "--allow", "one-replica:cart")
-    findings = json.loads(said)["findings"]
+    status, output = run("--filename", "a.yaml", "--format", "json", "--allow", "one-replica:cart")
+    findings = json.loads(output)["findings"]
     assert status == 1
     assert [(one["rule"], one["severity"]) for one in findings] == [
         ("one-replica", "error"),
@@ -99,7 +99,7 @@ def test_json_has_each_finding_with_its_place(run: Run, encoding: str) -> None:
     places = {(one["workload"], one["file"], one["line"], one["template"]) for one in findings}
     assert places == {("default/cart", "a.yaml", 11, "shop/templates/cart.yaml")}
     assert findings[0]["patch"]["spec"]["replicas"] == 2
-    assert "hunter2" not in said
+    assert "hunter2" not in output
 
 
 def test_a_list_on_standard_input(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -173,9 +173,9 @@ def test_the_exit_status(run: Run, words: tuple[str, ...], status: int) -> None:
 )
 def test_what_is_no_manifest_gets_its_line(run: Run, old: str, new: str, reason: str) -> None:
     Path("a.yaml").write_text(WEAK.replace(old, new))
-    status, said = run("--filename", ".")
+    status, output = run("--filename", ".")
     assert status == 2
-    assert f"a.yaml, {reason}" in said
+    assert f"a.yaml, {reason}" in output
 
 
 def test_aliases_cannot_multiply(run: Run) -> None:
@@ -295,8 +295,8 @@ def test_the_component_has_only_changes_and_replaces_nothing(run: Run) -> None:
         assert run("--filename", ".", "--patch", "fixes")[0] == 1
     written = {one.name: one.read_text() for one in Path("fixes").iterdir()}
     assert not [word for word in ("hunter2", "image") if word in "".join(written.values())]
-    status, said = run("--filename", ".", "--patch", "fixes", "--accept", "abrupt-end")
-    assert (status, "has other content" in said) == (2, True)
+    status, output = run("--filename", ".", "--patch", "fixes", "--accept", "abrupt-end")
+    assert (status, "has other content" in output) == (2, True)
     assert {one.name: one.read_text() for one in Path("fixes").iterdir()} == written
 
 
@@ -385,8 +385,8 @@ def test_only_anti_affinity_to_its_own_pods_spreads(
 
 def test_nothing_examined_is_no_pass(run: Run) -> None:
     Path("a.yaml").write_text(WEAK.rpartition("---")[2])
-    status, said = run("--filename", "a.yaml")
-    assert (status, "Service default/other (serving.knative.dev/v1)" in said) == (2, True)
+    status, output = run("--filename", "a.yaml")
+    assert (status, "Service default/other (serving.knative.dev/v1)" in output) == (2, True)
     assert run("--filename", "a.yaml", "--fail-on", "never")[0] == 0
 
 
@@ -395,8 +395,8 @@ def test_a_sound_environment_does_not_hide_another(run: Run) -> None:
     Path("b.yaml").write_text(
         yaml.safe_dump_all([deployment(topologySpreadConstraints=SPREAD), SERVICE, BUDGET])
     )
-    status, said = run("--filename", ".")
-    assert (status, "differs from the one at a.yaml:1 (defined-twice)" in said) == (1, True)
+    status, output = run("--filename", ".")
+    assert (status, "differs from the one at a.yaml:1 (defined-twice)" in output) == (1, True)
 
 
 def test_sarif_points_to_the_field_in_the_charts_template(run: Run) -> None:

@@ -57,15 +57,15 @@ def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str,
     assert harm in sentences.describe_verdict(run)
 
 
-def test_an_outage_without_a_limit_that_the_undo_ended_is_told_so() -> None:
+def test_an_outage_without_a_limit_that_the_undo_ended_is_reported_as_such() -> None:
     run = judge(requests(range(120, 300, 4)), CRASH, within=["shop/cart recovery 6s"])
     unlimited = replace(
         run.rehearsal.cells[0], state="no limit", limits={}, missed=(), downtime=8.3
     )
-    said = sentences.describe_verdict(
+    sentence = sentences.describe_verdict(
         replace(run, verdict="passed", rehearsal=replace(run.rehearsal, cells=(unlimited,)))
     )
-    assert "was down for 8.3 s during node-failure, and did not recover before the undo" in said
+    assert "was down for 8.3 s during node-failure, and did not recover before the undo" in sentence
 
 
 def test_the_log_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it() -> None:

@@ -71,7 +71,7 @@ def test_a_secret_that_a_pod_may_create_stops_nothing(tmp_path: Path) -> None:
     assert list_obstacles(tmp_path, *web, role) == []
 
 
-def test_custom_objects_alone_are_told_about_needs(tmp_path: Path) -> None:
+def test_custom_objects_alone_get_a_hint_about_needs(tmp_path: Path) -> None:
     database = {"apiVersion": "db.example/v1", "kind": "Cluster", "metadata": {"name": "db"}}
     with pytest.raises(InvalidSpec, match="no operator for their Cluster") as raised:
         list_obstacles(tmp_path, database)

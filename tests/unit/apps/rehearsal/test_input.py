@@ -53,7 +53,7 @@ def test_a_service_is_probed_as_the_kubelet_probes_its_port(
     assert own_service.add_service_url(found["shop/cart"], SERVICE).url == url
 
 
-def test_named_probes_replace_the_found_one_and_what_is_left_out_is_said() -> None:
+def test_named_probes_replace_the_found_one_and_what_is_left_out_is_reported() -> None:
     there = manifests(deployment(), SERVICE, marked(SERVICE, name="cart-metrics")).inventory
     found, notes = service_probes.choose_probes(
         there, Settings(("-",), service=("shop/cart:80/a", "shop/cart:80/b")), allow_unknown=False

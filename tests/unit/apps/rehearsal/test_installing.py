@@ -74,7 +74,7 @@ def test_ctrl_c_is_acknowledged_before_the_removal(cluster: ScriptedCluster) -> 
 
     interruptions: list[float] = []
     cluster.meanwhile = interrupt_once_installed
-    removed_by_then = cluster.removed_when_said
+    removed_by_then = cluster.removed_at_message
     with pytest.raises(KeyboardInterrupt):
         rehearse(cluster, *WEB)
     assert removed_by_then["interrupted: removing what the rehearsal has installed"] == []

@@ -71,8 +71,8 @@ class TestEvents:
         assert (crash.hit, crash.wiped) == (("shop/web",), ("shop/web",))
         assert crash.eviction.default_delays == {"shop/web": 340}
         assert "would be down for about 6 minutes" in notes_of(result, "shop/web")[-1]
-        told = [step for step in result.run.steps if step.kind == "fail"]
-        assert told[0].text.startswith("NOT MET: own-shop-web-80: never down (drain)")
+        failures = [step for step in result.run.steps if step.kind == "fail"]
+        assert failures[0].text.startswith("NOT MET: own-shop-web-80: never down (drain)")
 
     def test_parts_follow_each_other_without_a_gap(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*WEB, event=("drain",))
@@ -98,7 +98,7 @@ class TestEvents:
         cluster.rehearse(*LONE, *DATABASE, event=("node-failure",))
         (eviction,) = [line for line in cluster.did if line.startswith("delete pods")]
         assert ("web-" in eviction, "db-" in eviction) == (True, False)
-        assert "evicting 1 pod now; Kubernetes would wait up to 300 s" in cluster.said
+        assert "evicting 1 pod now; Kubernetes would wait up to 300 s" in cluster.messages
 
     @pytest.mark.parametrize(("replicas", "restarted"), [(3, 2), (4, 1)])
     def test_a_rollout_starts_at_most_five_pods_at_a_time(
@@ -336,7 +336,7 @@ class TestFixes:
         assert cluster.removed.count("Service web") == 1
         assert not (out / "rehearsal.json").exists()
 
-    def test_fixes_that_do_not_help_are_told(self, cluster: ScriptedCluster) -> None:
+    def test_fixes_that_do_not_help_are_reported(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*LONE, event=("drain",), with_fixes=True)
         outcome, held_back = result.run.notes
         assert outcome == "with the fixes: 1 failed of 1 cells"

@@ -172,11 +172,13 @@ def test_the_same_manifests_and_tags_are_no_release(tmp_path: Path) -> None:
         plan_of(tmp_path, WEB, WEB, event=BOTH)
 
 
-@pytest.mark.parametrize(("new", "is_told"), [(NEW_WEB, False), (application("web", 3), True)])
-def test_one_tag_for_both_versions_is_told(tmp_path: Path, new: list[Item], is_told: bool) -> None:
+@pytest.mark.parametrize(("new", "is_reported"), [(NEW_WEB, False), (application("web", 3), True)])
+def test_one_tag_for_both_versions_is_reported(
+    tmp_path: Path, new: list[Item], is_reported: bool
+) -> None:
     assert (
         new_version.SAME_IMAGES_NOTE in list_omitted(plan_of(tmp_path, WEB, new).release)
-    ) == is_told
+    ) == is_reported
 
 
 def test_a_renamed_service_keeps_its_row_but_is_not_awaited(tmp_path: Path) -> None:

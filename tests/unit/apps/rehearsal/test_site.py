@@ -52,9 +52,9 @@ def test_nodes_pull_what_docker_cannot_export_unless_the_user_named_it(
 
     pool = mock.MagicMock()
     pool.return_value.cluster.return_value.spec.name = "lab"
-    engine = SimpleNamespace(has_image=lambda _: True)
+    docker = SimpleNamespace(has_image=lambda _: True)
     monkeypatch.setattr(site, "Pool", pool)
-    monkeypatch.setattr(site, "local_platform", lambda _: SimpleNamespace(docker=engine))
+    monkeypatch.setattr(site, "local_platform", lambda _: SimpleNamespace(docker=docker))
     monkeypatch.setattr(load, "open_archive", found)
     monkeypatch.setattr(load, "distribute", lambda *_: None)
     file = tmp_path / "web.yaml"

@@ -74,7 +74,7 @@ def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
     assert cluster.watched == [("own-shop-web-client", "web")]
     assert (
         "probes: shop/web (your client); shop/worker (its pods run, and end cleanly)"
-        in cluster.said
+        in cluster.messages
     )
     figures = {item.lane: item for item in result.run.figures}["own-shop-web-client"]
     stored = run_files.read_samples(result.directory, figures.lane)

@@ -139,8 +139,12 @@ def test_a_quote_has_no_token_and_no_error_of_the_kubelet(
     cluster.statuses["web"] = crashing(1)
     cluster.log = log
     run = rehearse(cluster, *WEB, service=("shop/web:80/cart?token=opensesame",), timeout="5s")
-    told = " ".join([run.reason, *cluster.said])
-    assert (quoted in told, "logged" in told, "opensesame" in told) == (True, bool(quoted), False)
+    output = " ".join([run.reason, *cluster.messages])
+    assert (quoted in output, "logged" in output, "opensesame" in output) == (
+        True,
+        bool(quoted),
+        False,
+    )
 
 
 def test_a_busy_host_excuses_a_late_start_even_with_crashes(cluster: ScriptedCluster) -> None:
@@ -209,7 +213,7 @@ def test_a_pod_that_crashes_alone_fails_at_once_with_its_log(cluster: ScriptedCl
     run = rehearse(cluster, *application("web", 1))
     assert (run.verdict, run.duration) == ("failed", 0)
     assert "has crashed 2 times; web-3 logged: starting | no database" in run.reason
-    assert sum("has crashed; web-3 logged" in line for line in cluster.said) == 1
+    assert sum("has crashed; web-3 logged" in line for line in cluster.messages) == 1
 
 
 @pytest.mark.parametrize(("restarts", "others"), [(1, []), (9, application("db", 1))])
@@ -251,7 +255,7 @@ def test_left_out_pods_leave_no_verdict(cluster: ScriptedCluster) -> None:
     assert run.reason.startswith("these objects have pods, but no CRD: Rollout cart;")
 
 
-def test_adaptations_are_told_and_undone_in_a_users_cluster(cluster: ScriptedCluster) -> None:
+def test_adaptations_are_reported_and_undone_in_a_users_cluster(cluster: ScriptedCluster) -> None:
     web = application("web", 2, nodeSelector={"pool": "web"}, priorityClassName="gold")
     run = rehearse(cluster, *web, name="lab")
     assert (run.verdict, len(run.background)) == ("passed", 2)

@@ -80,16 +80,16 @@ def test_good_cells_do_not_outweigh_a_broken_run(more: dict, verdict: str, reaso
     assert (run.verdict, run.reason, run.rehearsal.cells[0].state) == (verdict, reason, "ok")
 
 
-def test_without_a_table_no_outage_is_told() -> None:
+def test_without_a_table_no_outage_is_reported() -> None:
     run = judge(OUTAGE, ending=Ending("it does not start"))
     assert (run.verdict, run.rehearsal.cells, run.reason) == ("failed", (), "it does not start")
 
 
-@pytest.mark.parametrize(("every", "is_told"), [(1, False), (5, True)])
-def test_fewer_requests_than_wanted_are_told(every: int, is_told: bool) -> None:
+@pytest.mark.parametrize(("every", "is_reported"), [(1, False), (5, True)])
+def test_fewer_requests_than_wanted_are_reported(every: int, is_reported: bool) -> None:
     run = judge(requests()[::every], DRAIN, conditions=Conditions(interval=0.1))
-    told = "each row got 2.0 new requests a second instead of 10"
-    assert [told in note for note in run.notes] == [True] * is_told
+    message = "each row got 2.0 new requests a second instead of 10"
+    assert [message in note for note in run.notes] == [True] * is_reported
 
 
 def test_a_drill_fails_by_its_own_requirements() -> None:
@@ -118,7 +118,7 @@ def test_judging_twice_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize(("latency", "warns"), [(0.04, False), (0.06, True)])
-def test_slow_probes_are_told_if_a_round_takes_too_long(latency: float, warns: bool) -> None:
+def test_slow_probes_are_reported_if_a_round_takes_too_long(latency: float, warns: bool) -> None:
     slow = [replace(sample, end=sample.start + latency) for sample in requests()]
     assert judge(slow, DRAIN, conditions=waiting(1)).notes == ()
     assert bool(judge({CART: slow, DB: slow}, DRAIN, conditions=waiting(1)).notes) == warns

@@ -29,15 +29,15 @@ class Reader:
     """Reads texts as files, and keeps what is said about them, without the file's name."""
 
     def __init__(self) -> None:
-        self.said: list[str] = []
+        self.messages: list[str] = []
 
     def __call__(self, text: str, **flags: object) -> ClusterSpec:
         Path("cluster.yaml").write_text(text)
-        self.said = []
+        self.messages = []
         return load(
             Path("cluster.yaml"),
             flags,
-            lambda line: self.said.append(line.removeprefix("cluster.yaml, ")),
+            lambda line: self.messages.append(line.removeprefix("cluster.yaml, ")),
         )
 
 
@@ -124,7 +124,7 @@ def test_the_files_of_all_tools_for_one_cluster_give_that_cluster(seed: int, rea
         assert (
             file is minikube or {key: found.settings(key).labels["x"] for key in labels} == labels
         )
-        assert len(read.said) == 1, "nothing is left out"
+        assert len(read.messages) == 1, "nothing is left out"
 
 
 class TestKind:
@@ -157,7 +157,7 @@ class TestKind:
             (str(tmp_path / "files"), "/files", True)
         ]
         assert found.settings("worker-1") == found.settings("control-plane-1")
-        assert read.said[1:] == [
+        assert read.messages[1:] == [
             (
                 "line 12: if the nodes run on this machine, "
                 "other hosts do not reach published ports (127.0.0.1)"
@@ -186,12 +186,12 @@ networking:
         assert found.extra_args == {
             "apiserver": {"runtime-config": "api/alpha=false,api/beta=true"}
         }
-        assert (found.pod_subnets(), read.said[1:]) == (("10.1.0.0/16", "fd00:10:244::/56"), [])
+        assert (found.pod_subnets(), read.messages[1:]) == (("10.1.0.0/16", "fd00:10:244::/56"), [])
         assert found.network == "flannel"
 
     def test_without_its_own_network_plugin_the_user_installs_one(self, read: Reader) -> None:
         assert read(f"{KIND}networking: {{disableDefaultCNI: true}}\n").network == "none"
-        assert not read.said[1:], "nothing is left out"
+        assert not read.messages[1:], "nothing is left out"
 
     def test_the_version_comes_from_the_image(self, read: Reader) -> None:
         nodes = "nodes:\n- image: kindest/node:{}@sha256:{}\n"
@@ -227,7 +227,7 @@ networking:
 """)
         assert found.extra_args == {"apiserver": {"audit-log-maxage": "3"}}
         patch = "left out kubeadmConfigPatches.0.apiServer"
-        assert {line.split(": ")[1] for line in read.said[1:]} == {
+        assert {line.split(": ")[1] for line in read.messages[1:]} == {
             f"{patch}.extraVolumes",
             f"{patch}.extraArgs.audit-policy-file",
         }
@@ -271,7 +271,9 @@ kubeadmConfigPatches:
         assert found.settings("worker-1").labels == {"a": "b", "c": "d"}
         assert found.settings("worker-1").taints == ("team=x:NoSchedule",)
         assert not found.settings("control-plane-1").labels
-        assert [line.partition(": left out ")[2].rpartition(".")[2] for line in read.said[1:]] == [
+        assert [
+            line.partition(": left out ")[2].rpartition(".")[2] for line in read.messages[1:]
+        ] == [
             "max-pods: kubelets have the same flags on all nodes",
         ]
 
@@ -283,7 +285,7 @@ kubeadmConfigPatches:
         found = read(f"{KIND}nodes:\n- role: control-plane\n{patch}- role: worker\n{patch}")
         assert found.settings("control-plane-1").labels == {"ingress-ready": "true"}
         assert not found.settings("worker-1").labels
-        assert read.said[1:] == [
+        assert read.messages[1:] == [
             "line 13: left out nodes.1.kubeadmConfigPatches.0: "
             "kubeadm reads no InitConfiguration on worker-1"
         ]
@@ -371,7 +373,7 @@ options:
         assert found.settings("worker-1").taints == ("a=b:NoExecute",)
         assert ports(found, "control-plane-1") == [(8080, 80, "tcp")]
         assert ports(found, "worker-2") == [(5353, 53, "udp")]
-        assert [line.partition(": ")[0] for line in read.said[1:]] == [
+        assert [line.partition(": ")[0] for line in read.messages[1:]] == [
             "line 9",
             "line 11",
             "line 11",
@@ -397,7 +399,8 @@ options:
         )
         assert read(f"{K3D}agents: 1\noptions: {{k3s: {k3s}}}\n").network == "flannel"
         assert [
-            "flannel is vxlan or" in line or "a kubelet may not set" in line for line in read.said
+            "flannel is vxlan or" in line or "a kubelet may not set" in line
+            for line in read.messages
         ] == [
             False,
             True,
@@ -409,37 +412,39 @@ options:
         found = read(
             f"{K3D}options: {{k3s: {{extraArgs: [{policies}, {{arg: --flannel-backend=none}}]}}}}\n"
         )
-        assert (found.network, read.said[1:]) == ("none", [])
+        assert (found.network, read.messages[1:]) == ("none", [])
         assert read(f"{K3D}options: {{k3s: {{extraArgs: [{policies}]}}}}\n").network == "flannel"
-        assert "--disable-network-policy is a flag of k3s" in read.said[1]
+        assert "--disable-network-policy is a flag of k3s" in read.messages[1]
 
 
 class TestMinikube:
     @pytest.mark.parametrize(
-        ("plugin", "network", "told"),
+        ("plugin", "network", "warning_count"),
         [("false", "none", 0), ("calico", "flannel", 1), ("", "flannel", 0)],
     )
-    def test_its_network_plugin(self, plugin: str, network: str, told: int, read: Reader) -> None:
+    def test_its_network_plugin(
+        self, plugin: str, network: str, warning_count: int, read: Reader
+    ) -> None:
         found = read(
             json.dumps({"Name": "a", "KubernetesConfig": {"NetworkPlugin": "cni", "CNI": plugin}})
         )
-        assert (found.network, len(read.said) - 1) == (network, told)
+        assert (found.network, len(read.messages) - 1) == (network, warning_count)
 
     def test_settings_of_minikube_config(self, read: Reader) -> None:
         found = read('{"cpus": 4, "kubernetes-version": "v1.36", "container-runtime": "docker"}')
         assert (found.kubernetes, found.control_planes, found.workers) == ("1.36", 1, 0)
-        assert any("nodes run containerd" in line for line in read.said)
+        assert any("nodes run containerd" in line for line in read.messages)
 
     def test_a_file_with_a_single_setting(self, read: Reader) -> None:
         assert read('{"driver": "kvm2"}').workers == 0
-        assert read.said[1:] == [
+        assert read.messages[1:] == [
             "line 1: left out driver: nodes are containers; for VMs: --provider vagrant"
         ]
         assert read('{"memory": "4g"}').workers == 0
         with pytest.raises(InvalidSpec, match="invalid cluster configuration"):
             read("name: lab\ndriver: kvm\n")
 
-    def test_what_changes_the_cluster_is_told(self, read: Reader) -> None:
+    def test_what_changes_the_cluster_is_reported(self, read: Reader) -> None:
         config = {
             "FeatureGates": "A=true,B=false",
             "DNSDomain": "corp.example",
@@ -457,7 +462,7 @@ class TestMinikube:
         found = read(json.dumps({**profile, "KubernetesConfig": config}, indent=1))
         assert found.feature_gates == {"A": True, "B": False}
         assert found.settings("control-plane-1").memory == 4000
-        assert [line.split(": ")[1] for line in read.said[1:]] == [
+        assert [line.split(": ")[1] for line in read.messages[1:]] == [
             "left out MountString",
             "left out KubernetesConfig.DNSDomain",
             "left out KubernetesConfig.APIServerNames",
@@ -465,7 +470,7 @@ class TestMinikube:
             "left out KubernetesConfig.ImageRepository",
         ]
         read(json.dumps({"Name": "a", "KubernetesConfig": {"DNSDomain": "cluster.local"}}))
-        assert not read.said[1:]
+        assert not read.messages[1:]
 
 
 K3D = "apiVersion: k3d.io/v1alpha5\nkind: Simple\n"
@@ -486,7 +491,7 @@ def test_a_file_of_kubedrill_stays_one(read: Reader) -> None:
     ):
         read("workers: 1\nnodes: [{role: worker}]\n")
     assert read("workers: 1\n").workers == 1
-    assert read.said == []
+    assert read.messages == []
 
 
 class TestSizesAndFamilies:
@@ -495,14 +500,14 @@ class TestSizesAndFamilies:
             f"{K3D}agents: 1\noptions: {{runtime: {{serversMemory: 2g, agentsMemory: 512M}}}}\n"
         )
         assert [found.settings(key).memory for key in found.node_keys()] == [2048, 512]
-        assert not read.said[1:]
+        assert not read.messages[1:]
 
     def test_a_size_in_which_no_node_runs_is_left_out(self, read: Reader) -> None:
         found = read(f"{K3D}options: {{runtime: {{serversMemory: 512m}}}}\n")
         assert found.settings("control-plane-1").memory == 0
         assert (
             "left out options.runtime.serversMemory: a control-plane needs at least 1024Mi"
-            in read.said[1]
+            in read.messages[1]
         )
 
     @pytest.mark.parametrize(
@@ -514,7 +519,7 @@ class TestSizesAndFamilies:
         found = read(json.dumps({"driver": "docker", "memory": memory, "cpus": cpus})).settings(
             "control-plane-1"
         )
-        assert ((found.memory, found.cpus), read.said[1:]) == (size, [])
+        assert ((found.memory, found.cpus), read.messages[1:]) == (size, [])
 
     def test_kind_keeps_ipv6_without_published_ports(self, read: Reader) -> None:
         ports = "nodes:\n- extraPortMappings: [{containerPort: 80, hostPort: 8080}]\n"
@@ -523,14 +528,14 @@ class TestSizesAndFamilies:
             ("fd00:1::/56",),
             ("fd00:10:96::/112",),
         )
-        assert "use ipFamily: dual" in read.said[1]
+        assert "use ipFamily: dual" in read.messages[1]
 
     def test_ipv4_stays_the_primary_family(self, read: Reader) -> None:
         found = read(
             f"{KIND}networking: {{ipFamily: dual, serviceSubnet: 'fd00:2::/112,10.9.0.0/16'}}\n"
         )
         assert found.service_subnets() == ("10.9.0.0/16", "fd00:2::/112")
-        assert "IPv4 is the primary family" in read.said[1]
+        assert "IPv4 is the primary family" in read.messages[1]
 
 
 def k3d_with(*arguments: str) -> str:
@@ -550,11 +555,11 @@ def test_what_is_given_twice_is_kept_or_named(read: Reader) -> None:
     gates = [f"--kubelet-arg=feature-gates={gate}=true" for gate in "ABA"]
     found = read(k3d_with("--cluster-cidr=10.1.0.0/16", "--cluster-cidr=10.2.0.0/16", *gates))
     assert list(found.extra_args["kubelet"]["feature-gates"]) == ["A=true", "B=true"]
-    assert read.said[1:] == ["line 6: podSubnet is replaced by line 7"]
+    assert read.messages[1:] == ["line 6: podSubnet is replaced by line 7"]
 
 
 @pytest.mark.parametrize(("image", "kubelet"), [("1.33.1", "1.33"), ("1.35.0", ""), ("1.30.0", "")])
 def test_a_worker_of_kind_with_another_image(read: Reader, image: str, kubelet: str) -> None:
     found = read(f"{KIND}nodes:\n- image: node:v1.34.3\n- role: worker\n  image: node:v{image}\n")
     assert found.settings("worker-1").kubernetes == kubelet
-    assert len(read.said[1:]) == (not kubelet)
+    assert len(read.messages[1:]) == (not kubelet)

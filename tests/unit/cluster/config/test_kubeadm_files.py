@@ -83,25 +83,25 @@ def test_no_server_of_the_real_cluster_reaches_a_node() -> None:
     assert [authorizer["type"] for authorizer in kept] == ["Node", "RBAC"]
 
 
-def test_each_change_is_said_with_its_line_and_stored() -> None:
-    said: list[str] = []
-    spec = load(HARDENED, {}, said.append)
+def test_each_change_is_reported_with_its_line_and_stored() -> None:
+    messages: list[str] = []
+    spec = load(HARDENED, {}, messages.append)
     line = (
         HARDENED.read_text().splitlines().index("    - {name: oidc-client-id, value: kubernetes}")
         + 1
     )
     assert (
         f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: "
-        "it belongs to OIDC, whose issuer the new cluster must not contact" in said
+        "it belongs to OIDC, whose issuer the new cluster must not contact" in messages
     )
-    assert list(ClusterSpec.from_json(spec.to_json()).imported.changes) == said[1:]
+    assert list(ClusterSpec.from_json(spec.to_json()).imported.changes) == messages[1:]
 
 
-def test_keys_and_tokens_are_neither_said_nor_stored() -> None:
-    said: list[str] = []
-    spec = load(HARDENED, {}, said.append)
+def test_keys_and_tokens_are_neither_reported_nor_stored() -> None:
+    messages: list[str] = []
+    spec = load(HARDENED, {}, messages.append)
     public = " ".join(
-        [*said, spec.to_json(), json.dumps(spec.model_dump(by_alias=True)), repr(spec)]
+        [*messages, spec.to_json(), json.dumps(spec.model_dump(by_alias=True)), repr(spec)]
     )
     assert "0123456789abcdef" not in public
     assert "b25seS1mb3It" not in public
@@ -179,7 +179,7 @@ def test_no_plugin_makes_nodes_pull_our_images(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("version", "flags", "is_told"),
+    ("version", "flags", "is_reported"),
     [
         ("3", "{v: 2}", False),
         ("4", "{v: 2}", True),
@@ -188,21 +188,21 @@ def test_no_plugin_makes_nodes_pull_our_images(tmp_path: Path) -> None:
     ],
 )
 def test_flags_in_the_form_of_another_version(
-    tmp_path: Path, version: str, flags: str, is_told: bool
+    tmp_path: Path, version: str, flags: str, is_reported: bool
 ) -> None:
     spec = read(
         tmp_path, f"{CLUSTER.replace('beta3', f'beta{version}')}scheduler: {{extraArgs: {flags}}}"
     )
-    assert ("line 3: kubeadm itself would refuse" in str(spec.imported)) == is_told
+    assert ("line 3: kubeadm itself would refuse" in str(spec.imported)) == is_reported
 
 
 @pytest.mark.parametrize(
     "line", ["   token: abcdef.0123", "\ttoken: abcdef.0123", "token:abcdef.0123\nttl: 1"]
 )
 def test_a_mistake_in_yaml_shows_no_token(tmp_path: Path, line: str) -> None:
-    said = refuse(tmp_path, f"{CLUSTER}{line}\n")
-    assert re.search(r"line [34]: ", said)
-    assert "abcdef" not in said
+    message = refuse(tmp_path, f"{CLUSTER}{line}\n")
+    assert re.search(r"line [34]: ", message)
+    assert "abcdef" not in message
 
 
 def test_all_missing_files_are_named_and_the_hosts_own_are_never_read(tmp_path: Path) -> None:
@@ -358,10 +358,10 @@ def test_subnets_stay_if_they_have_room(
 
 def test_an_empty_file_does_not_pass_for_the_users_settings(tmp_path: Path) -> None:
     """A shell leaves such a file if kubectl fails."""
-    file, said = tmp_path / "kubeadm-config.yaml", []
+    file, messages = tmp_path / "kubeadm-config.yaml", []
     file.write_text("# nothing\n")
-    load(file, {}, said.append)
-    assert said == [f"{file} is empty, so it changes no setting"]
+    load(file, {}, messages.append)
+    assert messages == [f"{file} is empty, so it changes no setting"]
     with pytest.raises(InvalidSpec, match="is empty"):
         settings.read_file(file, {"controlPlanes": 1, "workers": 1})
 

@@ -14,10 +14,10 @@ VOLUMES = "/var/local-path"
 
 def load(tmp_path: Path, content: dict[str, object]) -> tuple[list[tuple[str, str]], str]:
     """Return the mounts of the first node, and what was said."""
-    file, said = tmp_path / "cluster.yaml", list[str]()
+    file, messages = tmp_path / "cluster.yaml", list[str]()
     file.write_text(json.dumps(content))
-    mounts = spec_loader.load(file, {}, said.append).settings("control-plane-1").mounts
-    return [(one.host_path, one.node_path) for one in mounts], "\n".join(said[1:])
+    mounts = spec_loader.load(file, {}, messages.append).settings("control-plane-1").mounts
+    return [(one.host_path, one.node_path) for one in mounts], "\n".join(messages[1:])
 
 
 def k3d(*volumes: str, argument: str = "--disable=traefik") -> dict[str, object]:
@@ -46,9 +46,9 @@ def kind(target: str) -> dict[str, object]:
 def test_volumes_go_to_the_hosts_directory(
     tmp_path: Path, content: dict[str, object], original: str
 ) -> None:
-    mounts, said = load(tmp_path, content)
+    mounts, messages = load(tmp_path, content)
     assert mounts == [("/keep", original), ("/keep", VOLUMES)]
-    assert f"/keep is also mounted at {VOLUMES}" in said
+    assert f"/keep is also mounted at {VOLUMES}" in messages
 
 
 @pytest.mark.parametrize(
@@ -70,10 +70,10 @@ def test_volumes_go_to_the_hosts_directory(
     ],
 )
 def test_what_is_left_out(tmp_path: Path, content: dict[str, object], advice: str) -> None:
-    mounts, said = load(tmp_path, content)
+    mounts, messages = load(tmp_path, content)
     assert mounts == []
-    assert "left out" in said
-    assert advice in said
+    assert "left out" in messages
+    assert advice in messages
 
 
 @pytest.mark.parametrize(
@@ -85,9 +85,9 @@ def test_what_is_left_out(tmp_path: Path, content: dict[str, object], advice: st
     ],
 )
 def test_what_is_mounted_as_it_is(tmp_path: Path, target: str, line: str) -> None:
-    mounts, said = load(tmp_path, k3d(f"/keep:{target}"))
+    mounts, messages = load(tmp_path, k3d(f"/keep:{target}"))
     assert mounts == [("/keep", target)]
-    assert line in said if line else not said
+    assert line in messages if line else not messages
 
 
 @pytest.mark.parametrize("order", [1, -1])

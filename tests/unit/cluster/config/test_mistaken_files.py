@@ -63,7 +63,7 @@ def test_a_placeholder_in_a_comment_or_in_a_field_that_is_left_out_does_no_harm(
     assert spec.imported.is_kubeadms
 
 
-def test_the_configuration_does_not_stand_in_for_a_missing_file(tmp_path: Path) -> None:
+def test_the_configuration_does_not_replace_a_missing_file(tmp_path: Path) -> None:
     text = CLUSTER + "scheduler: {extraArgs: [{name: config, value: /etc/scheduler/config.yaml}]}"
     with pytest.raises(InvalidSpec, match=r"/etc/scheduler/config\.yaml is missing"):
         read(tmp_path, text)

@@ -219,8 +219,8 @@ def test_files_are_read_alike_in_any_locale(tmp_path: Path) -> None:
         "PYTHONUTF8": "0",
         "PYTHONPATH": str(repository()),
     }
-    said = shell.run([sys.executable, "-c", program, str(config)], env=env).stdout.split()
-    assert said == ["ANSI_X3.4-1968", "5", "True"]
+    output = shell.run([sys.executable, "-c", program, str(config)], env=env).stdout.split()
+    assert output == ["ANSI_X3.4-1968", "5", "True"]
 
 
 def test_a_file_from_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,10 +17,10 @@ BOTH = "nodes: [{role: control-plane}, {role: worker}]\n"
 
 
 def read(text: str) -> tuple[ClusterSpec, list[str]]:
-    said: list[str] = []
+    messages: list[str] = []
     Path("cluster.yaml").write_text(text)
-    return load(Path("cluster.yaml"), {}, said.append), [
-        line.partition(": ")[2] for line in said[1:]
+    return load(Path("cluster.yaml"), {}, messages.append), [
+        line.partition(": ")[2] for line in messages[1:]
     ]
 
 
@@ -69,10 +69,10 @@ TEAM = "{key: team, value: a, effect: NoSchedule}"
 def test_a_list_of_kubeadm_replaces_the_taint_of_a_control_plane(
     patches: str, taints: tuple[str, ...]
 ) -> None:
-    found, said = read(f"{KIND}{BOTH}kubeadmConfigPatches:\n{patches}")
+    found, messages = read(f"{KIND}{BOTH}kubeadmConfigPatches:\n{patches}")
     assert found.settings("control-plane-1").taints == taints
     assert not found.settings("worker-1").taints
-    assert said == []
+    assert messages == []
 
 
 def test_without_a_list_kind_keeps_the_taint() -> None:
@@ -91,20 +91,20 @@ def test_servers_of_k3s_and_minikube_run_pods() -> None:
 
 
 @pytest.mark.parametrize(
-    ("address", "told"),
+    ("address", "is_reported"),
     [("", True), (", listenAddress: 0.0.0.0", True), (", listenAddress: 127.0.0.1", False)],
 )
-def test_ports_of_kind_are_open_to_other_computers(address: str, told: bool) -> None:
+def test_ports_of_kind_are_open_to_other_hosts(address: str, is_reported: bool) -> None:
     ports = "".join(
         f"  - {{containerPort: {port}, hostPort: {port}{address}}}\n" for port in (30080, 30443)
     )
-    _, said = read(f"{KIND}nodes:\n- extraPortMappings:\n{ports}")
+    _, messages = read(f"{KIND}nodes:\n- extraPortMappings:\n{ports}")
     assert (
-        said
+        messages
         == [
             "if the nodes run on this machine, other hosts do not reach published ports (127.0.0.1)"
         ]
-        * told
+        * is_reported
     )
 
 
@@ -126,11 +126,11 @@ def test_variables_are_replaced_in_the_whole_file_of_k3d(monkeypatch: pytest.Mon
 
 
 def test_a_port_of_several_nodes_is_published_once() -> None:
-    found, said = read(
+    found, messages = read(
         f'{K3D}agents: 3\nports: [{{port: "127.0.0.1:8080:80", nodeFilters: ["agent:1,2"]}}]\n'
     )
     assert [len(found.settings(key).ports) for key in found.node_keys()] == [0, 0, 1, 0]
-    assert said == ["worker-2 alone publishes port 8080, since there is no load balancer"]
+    assert messages == ["worker-2 alone publishes port 8080, since there is no load balancer"]
 
 
 def test_flags_of_some_nodes_are_for_all() -> None:
@@ -140,10 +140,10 @@ def test_flags_of_some_nodes_are_for_all() -> None:
         )
         return f"{K3D}agents: 2\noptions:\n  k3s:\n    extraArgs:\n{listed}"
 
-    _, said = read(
+    _, messages = read(
         arguments(("kubelet-arg=max-pods=50", "agent:0"), ("kube-apiserver-arg=v=4", "server:*"))
     )
-    assert said == ["kubelet-arg max-pods is for all nodes, whatever the nodeFilters say"]
+    assert messages == ["kubelet-arg max-pods is for all nodes, whatever the nodeFilters say"]
     assert read(arguments(("kubelet-arg=max-pods=50", "all")))[1] == []
 
 

@@ -1,4 +1,4 @@
-"""How busy this computer was."""
+"""How busy this host was."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_what_passed_between_two_moments() -> None:
     assert cpu.describe_load(CpuTime(100, 50, 0), CpuTime(100, 50, 0)) == ""
 
 
-def test_full_cores_are_told_with_their_figures() -> None:
+def test_full_cores_are_reported_with_their_figures() -> None:
     assert "was 92% busy: too busy" in cpu.excuse_if_saturated(
         CpuTime(100, 50, 0), CpuTime(300, 65, 0)
     )
@@ -78,7 +78,7 @@ class TestStopwatch:
 
 
 class TestDiary:
-    """A computer with two cores, whose host takes both of them from second 10 to 13."""
+    """A host with two cores, whose hypervisor takes both of them from second 10 to 13."""
 
     def diary(self) -> CpuLog:
         second = [0]
@@ -118,18 +118,18 @@ class TestDiary:
             in CpuLog(lambda: 0.0, lambda: next(times)).excuse()
         )
 
-    def test_whether_they_are_at_rest_is_told_by_what_they_did_since_a_moment(self) -> None:
+    def test_whether_they_are_at_rest_is_reported_by_what_they_did_since_a_moment(self) -> None:
         second = [0]
 
         def read() -> CpuTime:
             return CpuTime(total=200 * second[0], idle=160 * max(second[0] - 12, 0), stolen=0)
 
         diary = CpuLog(lambda: float(second[0]), read)
-        told = []
+        answers = []
         for second[0] in range(1, 14):
-            told.append(diary.rest(since=3))
-        assert [over for over, _ in told] == [False] * 12 + [True]
-        assert told[-1][1] == pytest.approx(0.8)
+            answers.append(diary.rest(since=3))
+        assert [over for over, _ in answers] == [False] * 12 + [True]
+        assert answers[-1][1] == pytest.approx(0.8)
 
     def test_without_a_proc_nobody_waits_for_rest(self) -> None:
         assert CpuLog(lambda: 0.0, lambda: None).rest(0) == (True, 1.0)

@@ -1,4 +1,4 @@
-"""What is asked of an engine's socket, answered by a server made here."""
+"""What is asked of a Docker daemon's socket, answered by a server made here."""
 
 from __future__ import annotations
 

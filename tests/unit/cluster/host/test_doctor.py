@@ -211,7 +211,7 @@ def test_a_default_cluster_needs_no_more_than_the_kernel_gives(tmp_path: Path) -
     check(proc_with(tmp_path, 128))
 
 
-def test_where_the_engine_is_silent_the_table_says_so(
+def test_where_docker_is_silent_the_table_says_so(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     """The first thing that somebody runs whose machine has nothing yet."""
@@ -222,10 +222,10 @@ def test_where_the_engine_is_silent_the_table_says_so(
     assert "run: kubedrill setup" in capsys.readouterr().out
 
 
-def test_an_engine_elsewhere_is_started_there(
+def test_a_docker_elsewhere_is_started_there(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """What this computer has says nothing about the other one."""
+    """What this host has says nothing about the other one."""
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))  # nobody listens
         monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{held.getsockname()[1]}")

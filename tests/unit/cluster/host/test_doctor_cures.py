@@ -43,7 +43,7 @@ def find_row(name: str, info: dict[str, str] | None = None, **given: Any) -> Doc
 
 
 @pytest.mark.parametrize(
-    ("info", "said", "status", "warns"),
+    ("info", "output", "status", "warns"),
     [
         (PODMAN, "no zone", 2, True),
         (PODMAN, "public", 0, True),
@@ -53,9 +53,9 @@ def find_row(name: str, info: dict[str, str] | None = None, **given: Any) -> Doc
     ],
 )
 def test_firewalld_beside_podman(
-    install: Install, info: dict[str, str], said: str, status: int, warns: bool
+    install: Install, info: dict[str, str], output: str, status: int, warns: bool
 ) -> None:
-    install("firewall-cmd", said, status)
+    install("firewall-cmd", output, status)
     row = find_row("firewalld", info)
     assert bool(row) is warns
     assert not row or row.follows.endswith("firewall-cmd --zone=trusted --add-interface=podman+")

@@ -272,7 +272,7 @@ def test_missing_capabilities_of_no_process(tmp_path: Path) -> None:
     assert capabilities.missing_capabilities(7, proc=tmp_path) is None
 
 
-def engine_proc(root: Path) -> Path:
+def docker_proc(root: Path) -> Path:
     return put(
         root,
         **{
@@ -294,17 +294,17 @@ def engine_proc(root: Path) -> Path:
     ("peer", "pid_file", "expected"),
     [
         (7, "none.pid", ("SYS_RESOURCE",)),
-        # Socket activation: the listener is systemd, not the engine.
+        # Socket activation: the listener is systemd, not Docker.
         (1, "good.pid", ("SYS_RESOURCE",)),
         (1, "stale.pid", None),
         (1, "bad.pid", None),
         (None, "good.pid", None),
     ],
 )
-def test_engine_missing_capabilities(
+def test_docker_missing_capabilities(
     tmp_path: Path, peer: int | None, pid_file: str, expected: tuple[str, ...] | None
 ) -> None:
-    proc = engine_proc(tmp_path)
+    proc = docker_proc(tmp_path)
     found = capabilities.missing_docker_capabilities(
         socket=Path("/x"), peer=lambda _: peer, pid_file=proc / pid_file, proc=proc
     )

@@ -1,4 +1,4 @@
-"""The Go toolchain that computers without one get from conda-forge."""
+"""The Go toolchain that hosts without one get from conda-forge."""
 
 from __future__ import annotations
 

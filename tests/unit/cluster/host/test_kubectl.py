@@ -1,4 +1,4 @@
-"""Which kubectl runs on this computer, and that users get one."""
+"""Which kubectl runs on this host, and that users get one."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kubedrill.system.errors import MissingPrerequisite
 
 @pytest.fixture(autouse=True)
 def bare(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A computer without kubectl, and an active virtual environment."""
+    """A host without kubectl, and an active virtual environment."""
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(sys, "prefix", "/a/venv")
@@ -56,7 +56,7 @@ def test_a_link_to_a_build_that_is_gone_is_replaced(tmp_path: Path) -> None:
     assert (tmp_path / "bin" / "kubectl").resolve() == newest
 
 
-def test_the_computers_own_is_left_alone(tmp_path: Path) -> None:
+def test_the_hosts_own_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "kubectl").touch(mode=0o755)
     build("packages/conda-forge-1")
     kubectl.link_into_virtualenv(tmp_path)

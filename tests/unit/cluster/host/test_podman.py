@@ -140,13 +140,13 @@ def test_setup_wants_no_package_of_docker() -> None:
     assert not [package for package in missing if "docker" in package]
 
 
-def test_an_ordinary_user_is_told_to_start_the_socket_and_take_it() -> None:
+def test_an_ordinary_user_is_advised_to_start_the_socket_and_take_it() -> None:
     start, take = podman.suggest_socket(is_served=False, root=False, systemd=True)
     assert start.endswith(": sudo systemctl enable --now podman.socket")
     assert take.endswith("as root: sudo chown $USER /run/podman /run/podman/podman.sock")
 
 
-def test_without_systemd_root_is_told_to_run_the_service() -> None:
+def test_without_systemd_root_is_advised_to_run_the_service() -> None:
     (start,) = podman.suggest_socket(is_served=False, root=True, systemd=False)
     assert "podman system service --time 0 >" in start
     assert "sudo" not in start

@@ -17,7 +17,7 @@ def unset(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(
-    ("environment", "direct", "told"),
+    ("environment", "direct", "expected"),
     [
         ({}, (), {}),
         ({}, ("172.28.0.0/24",), {}),
@@ -39,11 +39,13 @@ def test_variables(
     monkeypatch: pytest.MonkeyPatch,
     environment: dict[str, str],
     direct: tuple[str, ...],
-    told: dict[str, str],
+    expected: dict[str, str],
 ) -> None:
     for name, value in environment.items():
         monkeypatch.setenv(name, value)
-    assert proxy.variables(direct) == told | {name.upper(): value for name, value in told.items()}
+    assert proxy.variables(direct) == expected | {
+        name.upper(): value for name, value in expected.items()
+    }
 
 
 @pytest.mark.parametrize(
@@ -64,7 +66,7 @@ def test_is_local(monkeypatch: pytest.MonkeyPatch, url: str, local: bool) -> Non
 
 
 @pytest.mark.parametrize(
-    ("info", "told"),
+    ("info", "expected"),
     [
         ({}, {}),
         ({"HttpProxy": "", "HttpsProxy": "", "NoProxy": ""}, {}),
@@ -76,15 +78,15 @@ def test_is_local(monkeypatch: pytest.MonkeyPatch, url: str, local: bool) -> Non
         ({"HttpProxy": "http.docker.internal:3128", "NoProxy": "hubproxy.docker.internal"}, {}),
     ],
 )
-def test_the_engines_proxy_counts_where_the_environment_names_none(
-    monkeypatch: pytest.MonkeyPatch, info: dict[str, str], told: dict[str, str]
+def test_dockers_proxy_counts_where_the_environment_names_none(
+    monkeypatch: pytest.MonkeyPatch, info: dict[str, str], expected: dict[str, str]
 ) -> None:
-    engine = proxy.read_docker_proxies(info)
-    found = proxy.variables(["172.28.0.0/24"], engine)
-    assert {name: value for name, value in found.items() if name.islower()} == told
+    docker_proxies = proxy.read_docker_proxies(info)
+    found = proxy.variables(["172.28.0.0/24"], docker_proxies)
+    assert {name: value for name, value in found.items() if name.islower()} == expected
     monkeypatch.setenv("https_proxy", "http://mine:1")
-    assert proxy.variables((), engine)["https_proxy"] == "http://mine:1"
+    assert proxy.variables((), docker_proxies)["https_proxy"] == "http://mine:1"
 
 
-def test_an_engines_proxy_on_loopback() -> None:
+def test_dockers_proxy_on_loopback() -> None:
     assert proxy.is_local(proxy.read_docker_proxies({"HttpProxy": "http://127.0.0.1:3128"}))

@@ -1,4 +1,4 @@
-"""What `setup` plans on which machine, what it runs, and how the engine is brought up."""
+"""What `setup` plans on which machine, what it runs, and how Docker is brought up."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def test_inotify_limits_are_not_lowered_by_the_command() -> None:
 
 
 @pytest.mark.parametrize(
-    ("engine", "unprivileged", "programs", "files", "expected"),
+    ("docker", "unprivileged", "programs", "files", "expected"),
     [
         ("answers", False, "all", True, ()),
         (
@@ -93,14 +93,14 @@ def test_inotify_limits_are_not_lowered_by_the_command() -> None:
     ],
 )
 def test_lacking(
-    engine: setup.DockerState,
+    docker: setup.DockerState,
     unprivileged: bool,
     programs: str,
     files: bool,
     expected: tuple[str, ...],
 ) -> None:
     found = setup.find_missing_packages(
-        docker=engine,
+        docker=docker,
         unprivileged=unprivileged,
         which=lambda _: programs == "all",
         exists=lambda _: files,
@@ -123,7 +123,7 @@ def test_docker_s_client_is_a_package_of_its_own_on_debian_13_alone(offered: boo
 
 
 class Recorder:
-    """Stands for apt and the engine: keeps what was run."""
+    """Stands for apt and Docker: keeps what was run."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
@@ -193,7 +193,7 @@ def test_setup_without_systemd_gives_a_line_that_a_shell_takes() -> None:
     assert [words.split()[0] for words in ran.stdout.splitlines()][-2:] == ["sh", "usermod"]
 
 
-def test_setup_on_a_distribution_without_apt_names_the_engine() -> None:
+def test_setup_on_a_distribution_without_apt_names_docker() -> None:
     machine = replace(
         READY,
         distribution=facts.Distribution("rocky", ("rhel",)),
@@ -211,7 +211,7 @@ def test_setup_on_a_distribution_without_apt_names_the_engine() -> None:
 @pytest.mark.parametrize(
     ("root", "system"), [(False, "ID=debian\n"), (True, "ID=fedora\n"), (False, "")]
 )
-def test_nothing_but_an_engine_is_asked_for(
+def test_nothing_but_docker_is_asked_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, root: bool, system: str
 ) -> None:
     (tmp_path / "os-release").write_text(system)
@@ -227,7 +227,7 @@ def test_nothing_but_an_engine_is_asked_for(
     ].startswith("packages")
 
 
-def test_a_mac_without_an_engine_is_told_which_ones_there_are(
+def test_a_mac_without_docker_learns_which_ones_there_are(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(facts, "is_linux", lambda: False)
@@ -236,13 +236,13 @@ def test_a_mac_without_an_engine_is_told_which_ones_there_are(
     assert "colima" in raised.value.todo[0]
 
 
-def test_setup_leaves_a_remote_engine_alone() -> None:
+def test_setup_leaves_a_remote_docker_alone() -> None:
     with pytest.raises(MissingPrerequisite, match="DOCKER_HOST"):
         setup.setup(lambda: False, look=lambda _: replace(READY, docker="remote"))
 
 
-class FakeEngine:
-    """An engine that answers after it was asked some times, once started."""
+class FakeDocker:
+    """A Docker daemon that answers after it was asked some times, once started."""
 
     def __init__(self, after: int = 2, status: int | None = None) -> None:
         self.started: list[list[str]] = []
@@ -265,61 +265,61 @@ def local(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
 
 
-def ensure(engine: FakeEngine, tmp_path: Path, **more: Any) -> str:
+def ensure(docker: FakeDocker, tmp_path: Path, **more: Any) -> str:
     settings: dict[str, Any] = {"systemd": False, "root": True, "pid_files": {}, **more}
     return dockerd.ensure_docker(
-        engine.answers, start=engine.start, log=tmp_path / "dockerd.log", clock=Clock(), **settings
+        docker.answers, start=docker.start, log=tmp_path / "dockerd.log", clock=Clock(), **settings
     )
 
 
-def test_an_engine_that_answers_is_left_alone(tmp_path: Path) -> None:
-    engine = FakeEngine(after=-1)
-    engine.started.append(["before"])
-    assert ensure(engine, tmp_path) == "Docker responds"
-    assert engine.started == [["before"]]
+def test_a_docker_that_answers_is_left_alone(tmp_path: Path) -> None:
+    docker = FakeDocker(after=-1)
+    docker.started.append(["before"])
+    assert ensure(docker, tmp_path) == "Docker responds"
+    assert docker.started == [["before"]]
 
 
 @pytest.mark.usefixtures("local")
 def test_dockerd_is_started_and_waited_for(tmp_path: Path) -> None:
-    engine = FakeEngine()
-    assert "started dockerd" in ensure(engine, tmp_path)
-    assert engine.started == [["dockerd"]]
+    docker = FakeDocker()
+    assert "started dockerd" in ensure(docker, tmp_path)
+    assert docker.started == [["dockerd"]]
 
 
 @pytest.mark.usefixtures("local")
 def test_a_dockerd_that_ends_shows_its_log(tmp_path: Path) -> None:
     with pytest.raises(DaemonUnavailable, match="ended with status 1") as raised:
-        ensure(FakeEngine(after=1000, status=1), tmp_path)
+        ensure(FakeDocker(after=1000, status=1), tmp_path)
     assert raised.value.evidence[-1] == "failed to start daemon: no cgroups"
 
 
 @pytest.mark.usefixtures("local")
 def test_a_dockerd_that_never_answers_shows_its_log(tmp_path: Path) -> None:
     with pytest.raises(DaemonUnavailable, match="within 60 s") as raised:
-        ensure(FakeEngine(after=10_000), tmp_path)
+        ensure(FakeDocker(after=10_000), tmp_path)
     assert raised.value.evidence
 
 
 @pytest.mark.usefixtures("local")
-def test_systemd_starts_the_engine_where_it_runs(tmp_path: Path) -> None:
-    engine = FakeEngine()
-    assert "systemctl" in ensure(engine, tmp_path, systemd=True, run=engine.started.append)
-    assert engine.started == [["systemctl", "start", "docker"]]
+def test_systemd_starts_docker_where_it_runs(tmp_path: Path) -> None:
+    docker = FakeDocker()
+    assert "systemctl" in ensure(docker, tmp_path, systemd=True, run=docker.started.append)
+    assert docker.started == [["systemctl", "start", "docker"]]
 
 
 @pytest.mark.usefixtures("local")
-def test_only_root_starts_the_engine(tmp_path: Path) -> None:
+def test_only_root_starts_docker(tmp_path: Path) -> None:
     with pytest.raises(MissingPrerequisite) as raised:
-        ensure(FakeEngine(), tmp_path, root=False, systemd=True)
+        ensure(FakeDocker(), tmp_path, root=False, systemd=True)
     assert raised.value.todo == ("sudo systemctl start docker",)
 
 
-def test_a_remote_engine_is_not_ours_to_start(
+def test_a_remote_docker_is_not_ours_to_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", "tcp://elsewhere:2376")
     with pytest.raises(DaemonUnavailable, match="DOCKER_HOST"):
-        ensure(FakeEngine(), tmp_path)
+        ensure(FakeDocker(), tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -365,7 +365,7 @@ def test_a_dockerd_that_goes_down_is_followed_by_a_new_one(
         started.append(argv)
         return lambda: None
 
-    said = dockerd.ensure_docker(
+    report = dockerd.ensure_docker(
         lambda: bool(started),
         start=start,
         systemd=False,
@@ -374,10 +374,10 @@ def test_a_dockerd_that_goes_down_is_followed_by_a_new_one(
         log=tmp_path / "log",
     )
     assert started == [["dockerd"]]
-    assert said.startswith("started dockerd")
+    assert report.startswith("started dockerd")
 
 
-def test_an_engine_that_systemd_started_is_not_stopped(tmp_path: Path) -> None:
+def test_a_docker_that_systemd_started_is_not_stopped(tmp_path: Path) -> None:
     file = tmp_path / "docker.pid"
     file.write_text(f"{os.getpid()}\n")
     with pytest.raises(MissingPrerequisite):
@@ -392,7 +392,7 @@ def test_a_process_that_is_no_dockerd_is_not_stopped(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("ends", [True, False])
-def test_a_dockerd_is_told_to_end_and_waited_for(
+def test_a_dockerd_is_signalled_to_end_and_waited_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: bool
 ) -> None:
     sent: list[tuple[int, int]] = []
@@ -443,20 +443,20 @@ class TestContext:
         assert recorder.lines == []
 
     @pytest.mark.parametrize(
-        ("system", "own_engine", "wanted"),
+        ("system", "own_docker", "wanted"),
         [("linux", "answers", None), ("linux", "silent", ADDRESS), ("darwin", "answers", ADDRESS)],
     )
-    def test_its_engine_is_used_if_linux_has_none_of_its_own(
+    def test_its_docker_is_used_if_linux_has_none_of_its_own(
         self,
         home: Path,
         monkeypatch: pytest.MonkeyPatch,
         system: str,
-        own_engine: str,
+        own_docker: str,
         wanted: str | None,
     ) -> None:
         docker_socket._prefer_local_daemon.cache_clear()
         monkeypatch.setattr(docker_socket.sys, "platform", system)
-        monkeypatch.setattr(docker_socket, "ping", lambda _: own_engine)
+        monkeypatch.setattr(docker_socket, "ping", lambda _: own_docker)
         assert docker_socket.address({"HOME": str(home)}) == (
             wanted or "unix:///var/run/docker.sock"
         )

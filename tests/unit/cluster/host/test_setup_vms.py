@@ -51,7 +51,7 @@ class Machine:
         return found
 
 
-def test_what_is_lacking_is_told_by_programs_and_files() -> None:
+def test_what_is_lacking_is_reported_by_programs_and_files() -> None:
     assert setup_vms.find_missing_packages(lambda _: "/usr/bin/x", lambda _: True) == ()
     names = [
         item.package
@@ -68,7 +68,7 @@ class TestUnavailable:
 
     POLICY = "{}:\n  Installed: (none)\n  Candidate: {}\n  Version table:\n"
 
-    def told(self, *, vagrant: str, libvirt: str, apt: bool = True) -> str:
+    def explain(self, *, vagrant: str, libvirt: str, apt: bool = True) -> str:
         found = {"vagrant": vagrant, "libvirt-clients": libvirt}
         text = "".join(
             self.POLICY.format(name, candidate) for name, candidate in found.items() if candidate
@@ -81,9 +81,9 @@ class TestUnavailable:
     @pytest.mark.parametrize(
         "candidate", ["(none)", ""], ids=["of another package alone", "of none"]
     )
-    def test_one_that_there_is_not_is_told(self, candidate: str) -> None:
-        said = self.told(vagrant=candidate, libvirt="9.0.0-4")
-        assert said == "this machine's distribution has no package vagrant"
+    def test_one_that_there_is_not_is_reported(self, candidate: str) -> None:
+        report = self.explain(vagrant=candidate, libvirt="9.0.0-4")
+        assert report == "this machine's distribution has no package vagrant"
 
     @pytest.mark.parametrize(
         ("vagrant", "libvirt", "apt"),
@@ -96,7 +96,7 @@ class TestUnavailable:
         ids=["all can be installed", "apt has no lists", "nor any version", "no apt"],
     )
     def test_else_it_may_be_tried(self, vagrant: str, libvirt: str, apt: bool) -> None:
-        assert self.told(vagrant=vagrant, libvirt=libvirt, apt=apt) == ""
+        assert self.explain(vagrant=vagrant, libvirt=libvirt, apt=apt) == ""
 
     def test_nothing_is_asked_where_nothing_is_lacking(self) -> None:
         assert setup_vms.why_unavailable(missing=lambda: (), has_apt=True) == ""
@@ -105,10 +105,10 @@ class TestUnavailable:
 def test_it_is_installed_and_started() -> None:
     machine = Machine()
     wanted = prerequisites.FOR_VMS[:2]
-    said = setup_vms.setup(
+    report = setup_vms.setup(
         missing=lambda: wanted, run=machine.run, start=lambda: "started", root=True, has_apt=True
     )
-    assert said == ["installed vagrant, vagrant-libvirt", "started"]
+    assert report == ["installed vagrant, vagrant-libvirt", "started"]
     asked = [re.findall(r"update|policy|install ", line)[0] for line in machine.lines]
     assert asked == ["update", "policy", "install "]
 
@@ -154,12 +154,12 @@ class TestNoPackage:
 
 def test_nothing_is_installed_twice() -> None:
     machine = Machine()
-    said = setup_vms.setup(missing=tuple, run=machine.run, start=lambda: "libvirt responds")
-    assert (said[-1], machine.lines) == ("libvirt responds", [])
+    report = setup_vms.setup(missing=tuple, run=machine.run, start=lambda: "libvirt responds")
+    assert (report[-1], machine.lines) == ("libvirt responds", [])
 
 
 @pytest.mark.parametrize(("root", "apt"), [(False, True), (True, False)])
-def test_who_may_not_is_told_the_command(root: bool, apt: bool) -> None:
+def test_who_may_not_is_shown_the_command(root: bool, apt: bool) -> None:
     with pytest.raises(MissingPrerequisite) as caught:
         setup_vms.setup(
             missing=lambda: prerequisites.FOR_VMS[:1], run=Machine().run, root=root, has_apt=apt
@@ -198,15 +198,15 @@ class TestLibvirtd:
 
         (tmp_path / "qemu.conf").write_text("#user = 'x'\n")
         run = self.silent(started)
-        said = libvirtd.ensure(
+        report = libvirtd.ensure(
             run, start=start, systemd=False, root=True, conf=tmp_path / "qemu.conf"
         )
-        assert said.startswith("started libvirtd")
+        assert report.startswith("started libvirtd")
         text = (tmp_path / "qemu.conf").read_text()
         assert text.startswith("#user = 'x'\n")
         assert 'security_driver = "none"' in text
 
-    def test_one_that_ends_is_told_with_its_log(
+    def test_one_that_ends_is_reported_with_its_log(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(paths, "state", lambda: tmp_path)
@@ -235,7 +235,7 @@ class TestLibvirtd:
         )
         assert not (tmp_path / "qemu.conf").exists()
 
-    def test_others_than_root_are_told_what_to_do(self) -> None:
+    def test_others_than_root_are_advised_what_to_do(self) -> None:
         with pytest.raises(MissingPrerequisite) as caught:
             libvirtd.ensure(self.silent([]), systemd=True, root=False)
         assert any("usermod -aG libvirt" in line for line in caught.value.todo)
@@ -253,7 +253,7 @@ class TestLibvirtd:
         assert once.startswith("a = 1\n")
         assert libvirtd.with_settings("").startswith("# kubedrill")
 
-    def test_who_asks_for_vms_is_told_what_to_do(self) -> None:
+    def test_who_asks_for_vms_is_advised_what_to_do(self) -> None:
         with pytest.raises(DaemonUnavailable, match="libvirt does not respond") as caught:
             libvirtd.check(lambda *_, **__: Result(1, "", ""))
         assert "kubedrill setup --provider vagrant" in caught.value.todo[0]
@@ -270,11 +270,14 @@ class TestStoreDisk:
 
     def test_it_is_made_once_and_labelled_by_version(self, tmp_path: Path) -> None:
         refreshed: list[bool] = []
-        said: list[str] = []
+        messages: list[str] = []
 
         def ensure() -> Path:
             return store_disk.ensure(
-                STORE, lambda _: tmp_path / "volume", lambda: refreshed.append(True), said.append
+                STORE,
+                lambda _: tmp_path / "volume",
+                lambda: refreshed.append(True),
+                messages.append,
             )
 
         disk = ensure()
@@ -284,7 +287,7 @@ class TestStoreDisk:
             "QEMU opens it for writing, maybe as a user of its own"
         )
         assert ensure() == disk
-        assert (len(refreshed), len(said)) == (1, 1)
+        assert (len(refreshed), len(messages)) == (1, 1)
 
     def test_a_volume_on_another_machine(self, tmp_path: Path) -> None:
         with pytest.raises(KubedrillError, match="not on this machine"):

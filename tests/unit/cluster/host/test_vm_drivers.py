@@ -67,7 +67,7 @@ def with_driver(driver: str) -> ClusterSpec:
     return ClusterSpec.model_validate({"provider": "vagrant", "vm": {"driver": driver}})
 
 
-def told_by_up(spec: ClusterSpec) -> str:
+def output_of_up(spec: ClusterSpec) -> str:
     lines: list[str] = []
     surroundings.report_vm_driver(spec, Mock(say=lines.append))
     return "\n".join(lines)
@@ -101,8 +101,8 @@ class TestUp:
         provider.check_for(AUTO)
         provider.create_network("lab", NetworkSpec(vm_world.SUBNET, provider.settings(AUTO, "")))
         provider.create_node("lab", world.spec())
-        assert "Vagrant with virtualbox" in world.said
-        assert "VMs run in VirtualBox" in told_by_up(AUTO)
+        assert "Vagrant with virtualbox" in world.messages
+        assert "VMs run in VirtualBox" in output_of_up(AUTO)
 
     def test_auto_prefers_a_libvirt_that_vagrant_can_use(self, host: Host) -> None:
         host.install_libvirt(responds=True)
@@ -121,7 +121,7 @@ class TestUp:
         with pytest.raises(KubedrillError, match=rf"vm\.driver.* {driver}"):
             world.provider().check_for(with_driver(driver))
 
-    def test_kvm_beside_virtualbox_is_told_the_packages(self, host: Host) -> None:
+    def test_kvm_beside_virtualbox_is_shown_the_packages(self, host: Host) -> None:
         with pytest.raises(KubedrillError) as caught:
             vm_drivers.require("kvm")
         assert "vagrant-libvirt libvirt-daemon-system" in caught.value.todo[0]
@@ -175,8 +175,8 @@ class TestKvm:
     ) -> None:
         host.install_libvirt(responds=True)
         monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(False, "a reason", "a remedy"))
-        assert told_by_up(AUTO).endswith("(vm.driver: auto): a reason\nfor KVM, a remedy")
-        assert told_by_up(with_driver("emulation")) == ""
-        assert told_by_up(ClusterSpec()) == ""
+        assert output_of_up(AUTO).endswith("(vm.driver: auto): a reason\nfor KVM, a remedy")
+        assert output_of_up(with_driver("emulation")) == ""
+        assert output_of_up(ClusterSpec()) == ""
         monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(True, "it ran"))
-        assert told_by_up(AUTO) == ""
+        assert output_of_up(AUTO) == ""

@@ -153,16 +153,16 @@ class TestOci:
         assert converted(tmp_path, archive) == {"docker.io/me/app:1": ("amd64", ("base", "intel"))}
 
     @pytest.mark.parametrize(
-        ("without", "said"),
+        ("without", "expected"),
         [((), "linux/arm64"), (("amd64",), "linux/amd64 without its files, linux/arm64")],
     )
     def test_no_image_for_the_nodes(
-        self, tmp_path: Path, without: tuple[str, ...], said: str
+        self, tmp_path: Path, without: tuple[str, ...], expected: str
     ) -> None:
         files, entry = saved.of_several(ARM, *([INTEL] if without else []), without=without)
         with pytest.raises(InvalidSpec, match="has no image for linux/amd64") as caught:
             converted(tmp_path, saved.tar({**files, **saved.layout([saved.called(entry, "a:1")])}))
-        assert f"platforms: {said}" in str(caught.value)
+        assert f"platforms: {expected}" in str(caught.value)
 
 
 class TestSeveral:
@@ -199,7 +199,7 @@ class TestSeveral:
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected"),
     [
         (b"hello\n" * 200, "is not an image archive"),
         (b"", "is not an image archive"),
@@ -231,10 +231,10 @@ class TestSeveral:
         "gzip, cut",
     ],
 )
-def test_what_is_no_archive(tmp_path: Path, content: bytes, said: str) -> None:
+def test_what_is_no_archive(tmp_path: Path, content: bytes, expected: str) -> None:
     with pytest.raises(InvalidSpec) as caught:
         converted(tmp_path, content)
-    assert said in str(caught.value)
+    assert expected in str(caught.value)
     assert str(tmp_path / "source.tar") in str(caught.value)
 
 

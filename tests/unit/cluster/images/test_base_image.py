@@ -187,9 +187,9 @@ def test_the_pull_moves_no_tag_and_the_digest_is_recorded(
     world: World, own: dict[str, str]
 ) -> None:
     online(world).images = dict(own)
-    said: list[str] = []
-    rootfs.build(world.choose(), said.append)
-    assert said[:2] == [
+    messages: list[str] = []
+    rootfs.build(world.choose(), messages.append)
+    assert messages[:2] == [
         "building the rootfs from the image ubuntu:24.04 (the default)",
         "pulling ubuntu:24.04",
     ]

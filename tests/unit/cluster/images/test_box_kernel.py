@@ -114,5 +114,5 @@ def test_a_kernel_that_was_set_up_without_an_initramfs_gets_one(
         hook for hook in vagrant_box._initramfs_hooks() if hook.startswith("--customize-hook=")
     ]
     script = f'chroot() {{ shift; echo "$@"; }}\n{hook.partition("=")[2]}'
-    said = shell.run(["sh", "-c", script, "sh", str(root)]).stdout
-    assert said == (f"update-initramfs -c -k {VERSION}\n" if is_missing else "")
+    output = shell.run(["sh", "-c", script, "sh", str(root)]).stdout
+    assert output == (f"update-initramfs -c -k {VERSION}\n" if is_missing else "")

@@ -49,14 +49,14 @@ def plugin(tmp_path: Path) -> Run:
         (tmp_path / name).write_text(content)
         (tmp_path / name).chmod(0o755)
 
-    def run(command: str, tenths: int, told: str = "the configuration") -> shell.Result:
+    def run(command: str, tenths: int, stdin: str = "the configuration") -> shell.Result:
         env = {
             "PATH": f"{tmp_path}:{os.environ['PATH']}",
             "CNI_COMMAND": command,
             "TENTHS": str(tenths),
         }
         script = [str(tmp_path / "kubedrill-bridge")]
-        return shell.run(script, env=env, stdin=told, check=False, timeout=20)
+        return shell.run(script, env=env, stdin=stdin, check=False, timeout=20)
 
     return run
 
@@ -72,19 +72,19 @@ def test_a_pod_that_is_removed_waits_for_nothing(plugin: Run) -> None:
 
 def test_after_a_boot_it_waits_for_the_lease(plugin: Run, tmp_path: Path) -> None:
     with parallel.ThreadPool(1) as pool:
-        said = pool.start(plugin, "ADD", 600)
+        reply = pool.start(plugin, "ADD", 600)
         with pytest.raises(TimeoutError):
-            said.result(0.3)
+            reply.result(0.3)
         (tmp_path / "subnet.env").write_text("FLANNEL_SUBNET=10.244.1.1/24\n")
-        assert said.result(20).stdout == "ADD the configuration\n"
+        assert reply.result(20).stdout == "ADD the configuration\n"
 
 
 def test_without_a_lease_it_fails_as_a_plugin_does(plugin: Run) -> None:
     result = plugin("ADD", 1)
     assert result.status == 1
-    said = json.loads(result.stdout)
-    assert said["code"] == 11  # try again later: https://www.cni.dev/docs/spec/#error
-    assert "no lease" in said["msg"]
+    reply = json.loads(result.stdout)
+    assert reply["code"] == 11  # try again later: https://www.cni.dev/docs/spec/#error
+    assert "no lease" in reply["msg"]
 
 
 @pytest.fixture
@@ -111,18 +111,18 @@ def write(tmp_path: Path) -> Callable[[], dict[str, Any] | None]:
     return run
 
 
-def as_told(configuration: dict[str, Any]) -> str:
+def plugin_config(configuration: dict[str, Any]) -> str:
     """One plugin's part, as the runtime gives it: compact,
     with what the list says of all of them.
     """
     first = configuration["plugins"][0]
-    told = {
+    settings = {
         **first,
         "name": configuration["name"],
         "cniVersion": configuration["cniVersion"],
         "prevResult": {"mtu": 0},
     }
-    return json.dumps(told, separators=(",", ":"), sort_keys=True)
+    return json.dumps(settings, separators=(",", ":"), sort_keys=True)
 
 
 class TestConfiguration:
@@ -130,11 +130,11 @@ class TestConfiguration:
         self, write: Callable[[], dict[str, Any]], plugin: Run, tmp_path: Path
     ) -> None:
         """What it becomes is what is written with a lease."""
-        early = as_told(write())
+        early = plugin_config(write())
         (tmp_path / "subnet.env").write_text(LEASE)
         command, _, became = plugin("ADD", 0, early).stdout.partition(" ")
         assert command == "ADD"
-        assert json.loads(became) == json.loads(as_told(write()))
+        assert json.loads(became) == json.loads(plugin_config(write()))
         assert "10.244.1.0/24" in became
         assert json.loads(became)["mtu"] == 1450
 
@@ -142,10 +142,10 @@ class TestConfiguration:
     def test_each_family_has_a_range_and_a_route(
         self, write: Callable[[], dict[str, Any]], plugin: Run, tmp_path: Path, dual: bool
     ) -> None:
-        early = as_told(write())
+        early = plugin_config(write())
         (tmp_path / "subnet.env").write_text(dual * LEASE + LEASE6)
         became = json.loads(plugin("ADD", 0, early).stdout.partition(" ")[2])
-        assert became == json.loads(as_told(write()))
+        assert became == json.loads(plugin_config(write()))
         assert became["ipam"]["ranges"] == [
             *dual * [[{"subnet": "10.244.1.0/24"}]],
             [{"subnet": "fd00:10:244:1::/64"}],
@@ -158,13 +158,13 @@ class TestConfiguration:
     def test_a_pod_that_never_got_anything_is_removed(
         self, write: Callable[[], dict[str, Any]], plugin: Run
     ) -> None:
-        result = plugin("DEL", 0, as_told(write()))
+        result = plugin("DEL", 0, plugin_config(write()))
         assert (result.status, result.stdout) == (0, "")
 
     def test_what_is_taken_back_later_is_found(
         self, write: Callable[[], dict[str, Any]], plugin: Run, tmp_path: Path
     ) -> None:
-        early = as_told(write())
+        early = plugin_config(write())
         (tmp_path / "subnet.env").write_text(LEASE)
         assert "10.244.1.0/24" in plugin("DEL", 0, early).stdout
 

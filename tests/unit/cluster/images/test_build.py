@@ -93,7 +93,7 @@ def test_an_untested_version_of_a_file_gets_the_nearest_but_that_of_a_flag_does_
 ) -> None:
     machine.conda = ["1.34.9", "1.37.1"]
     assert machine.ensure("~1.99.1", "conda-forge", sites=False).store.kubernetes == "v1.37.1"
-    assert machine.said[0].startswith("warning: kubedrill is tested with")
+    assert machine.messages[0].startswith("warning: kubedrill is tested with")
     with pytest.raises(InvalidSpec, match="not available"):
         machine.ensure("1.99.1", "conda-forge", sites=False)
 
@@ -108,7 +108,7 @@ def test_a_version_that_nobody_has_is_refused(machine: Machine) -> None:
 def test_arm64_without_the_official_sites_compiles_and_says_so(machine: Machine) -> None:
     machine.architecture = "arm64"
     assert machine.ensure(DEFAULT, sites=False).source == "modules"
-    assert machine.said[-1].startswith("the first time, compiling Kubernetes 1.37 takes about")
+    assert machine.messages[-1].startswith("the first time, compiling Kubernetes 1.37 takes about")
 
 
 @pytest.mark.parametrize("wanted", [DEFAULT, "1.34", "1.34.3"])
@@ -116,17 +116,17 @@ def test_arm64_without_the_official_sites_compiles_and_says_so(machine: Machine)
 def test_what_is_built_is_found_without_go_or_a_request(
     machine: Machine, wanted: str, source: str
 ) -> None:
-    assert not build.is_built(machine.engine, wanted)
+    assert not build.is_built(machine.docker, wanted)
     before = machine.ensure("1.34.3", source)
     machine.go, machine.conda = False, None
-    assert build.is_built(machine.engine, wanted)
-    assert build.is_built(machine.engine, wanted, "modules") == (source == "modules")
+    assert build.is_built(machine.docker, wanted)
+    assert build.is_built(machine.docker, wanted, "modules") == (source == "modules")
     assert machine.ensure(wanted) == before
-    assert (machine.got, machine.said[0]) == (
+    assert (machine.got, machine.messages[0]) == (
         [],
         f"the nodes' software comes from {source}: built already",
     )
-    assert before.store.volume in build.wanted(machine.engine, None), (
+    assert before.store.volume in build.wanted(machine.docker, None), (
         "so `kubedrill prune` keeps it"
     )
 
@@ -134,7 +134,7 @@ def test_what_is_built_is_found_without_go_or_a_request(
 def test_a_store_without_its_node_image_is_not_built(machine: Machine) -> None:
     machine.ensure(DEFAULT, "conda-forge")
     machine.images.clear()
-    assert not build.is_built(machine.engine, DEFAULT)
+    assert not build.is_built(machine.docker, DEFAULT)
 
 
 def test_an_existing_cluster_keeps_its_source(machine: Machine) -> None:
@@ -207,7 +207,7 @@ def test_if_the_only_base_fails_no_source_is_tried(machine: Machine) -> None:
 def test_auto_takes_the_next_source_and_says_why(machine: Machine, failing: str) -> None:
     machine.fails = {failing}
     assert machine.ensure(DEFAULT, sites=True).source == "conda-forge"
-    assert machine.said[1].startswith(
+    assert machine.messages[1].startswith(
         f"the nodes' software comes from conda-forge instead: {failing} failed: 404 (log: "
     )
     with pytest.raises(BuildFailed, match=f"{failing} failed"):
@@ -217,7 +217,7 @@ def test_auto_takes_the_next_source_and_says_why(machine: Machine, failing: str)
 def test_an_upgrade_takes_the_next_source_too(machine: Machine) -> None:
     machine.fails = {"official kubernetes"}
     made, _ = build.upgrade_bundle(
-        machine.engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True
+        machine.docker, "1.37", frozenset(), lambda _: None, reachable=lambda: True
     )
     assert made.source == "modules"
 
@@ -235,10 +235,10 @@ def test_a_package_that_debian_has_removed_is_compiled(machine: Machine) -> None
     built = machine.ensure(PREVIOUS, "conda-forge")
     origins = {part.name: part.origin for part in built.store.parts}
     assert (origins["containerd"], origins["etcd"]) == ("compiled", "debian")
-    assert machine.said[1].startswith(
+    assert machine.messages[1].startswith(
         "the nodes' software comes from conda-forge with containerd 2."
     )
-    assert "(compiled) instead: debian containerd failed: 404" in machine.said[1]
+    assert "(compiled) instead: debian containerd failed: 404" in machine.messages[1]
     assert machine.ensure(PREVIOUS) == built
     assert machine.got == []
 
@@ -258,14 +258,14 @@ def test_both_fixed_versions_outlive_all_packages_of_debian(machine: Machine, wa
 def test_without_a_c_compiler_modules_take_the_runc_of_conda_forge(machine: Machine) -> None:
     machine.fails = {"compiled runc"}
     machine.ensure("1.37", "modules")
-    assert "comes from modules with runc 1.4.1 (conda-forge) instead" in machine.said[-1]
+    assert "comes from modules with runc 1.4.1 (conda-forge) instead" in machine.messages[-1]
 
 
 def test_modules_need_no_conda_forge_and_say_what_that_costs(machine: Machine) -> None:
     machine.fails = {"compiled runc", "conda-forge runc"}
     machine.ensure("1.37", "modules")
     assert (
-        machine.said[-1]
+        machine.messages[-1]
         == "nodes have the runc of their distribution: pods with `hostUsers: false` may not start"
     )
 
@@ -274,26 +274,28 @@ class TestWithoutGo:
     def test_packages_say_why_and_what_is_missing_each_time(self, machine: Machine) -> None:
         machine.go = False
         built = machine.ensure("1.37", sites=True)
-        assert machine.said[1].startswith(
+        assert machine.messages[1].startswith(
             "the nodes' software comes from packages without the compiled parts instead: no Go: ref"
         )
         assert "compiled" not in {part.origin for part in built.store.parts}
         assert machine.ensure("1.37") == built
-        assert "nodes lack kubedrill: drills and add-ons do not run" in machine.said
+        assert "nodes lack kubedrill: drills and add-ons do not run" in machine.messages
         machine.go = True
         assert machine.ensure("1.37", sites=True) != built
 
     def test_so_they_do_if_go_gets_no_modules(self, machine: Machine) -> None:
         machine.fails = {"compiled network-policies"}
         assert machine.ensure("1.37", sites=True).source == "packages"
-        assert "nodes lack network-policies: NetworkPolicies have no effect" in machine.said
+        assert "nodes lack network-policies: NetworkPolicies have no effect" in machine.messages
 
     @pytest.mark.parametrize("source", ["auto", "conda-forge", "modules"])
     def test_the_other_sources_fail_with_the_reason(self, machine: Machine, source: str) -> None:
         machine.go = False
         with pytest.raises(MissingPrerequisite, match="no Go"):
             machine.ensure(DEFAULT, source, sites=False)
-        assert sum(line.startswith("the nodes' software comes from") for line in machine.said) == 1
+        assert (
+            sum(line.startswith("the nodes' software comes from") for line in machine.messages) == 1
+        )
 
 
 class TestTask:
@@ -331,7 +333,7 @@ def test_a_node_image_alone_compiles_no_kubernetes(machine: Machine) -> None:
     minor = versions.newest_minor()
     usual = sources.choose_usual_parts(sources.MODULES, minor, SUITE)
     listed = tuple(part for part in usual if part.name in (*node_image.BINARIES, node_image.CNI))
-    builder = Builder(machine.engine, minor, SUITE, listed, frozenset(), print, GO)
+    builder = Builder(machine.docker, minor, SUITE, listed, frozenset(), print, GO)
     assert builder.node_image() == node_image.name(SUITE, GO)
     compiled = {one.removeprefix("compiled ") for one in machine.got if one.startswith("compiled ")}
     assert compiled == {"containerd", "runc", "cri-tools", "cni-plugins", "entrance"}

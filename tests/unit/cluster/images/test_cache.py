@@ -14,7 +14,7 @@ from kubedrill.system import parallel
 
 def test_processes_that_need_the_same_build_share_it(tmp_path: Path) -> None:
     made: list[Path] = []
-    said: list[str] = []
+    messages: list[str] = []
 
     def make(target: Path) -> None:
         made.append(target)
@@ -29,17 +29,17 @@ def test_processes_that_need_the_same_build_share_it(tmp_path: Path) -> None:
         all_begin.wait(10)
         return cache.ensure(folder, make, report)
 
-    report = [cache.timed(said.append, "building etcd", "built etcd") for _ in range(3)]
+    report = [cache.timed(messages.append, "building etcd", "built etcd") for _ in range(3)]
     assert set(parallel.each(need, report)) == {folder}
     assert len(made) == 1
-    assert said == ["building etcd", "built etcd in 0 s"]
+    assert messages == ["building etcd", "built etcd in 0 s"]
     assert (folder / "program").read_text() == "x"
     assert folder.stat().st_mode & 0o777 == 0o755, "other users copy it into nodes"
     assert {path.name for path in folder.parent.iterdir()} <= {"etcd-1", "etcd-1.lock"}
 
 
 def test_a_failed_build_leaves_nothing_and_is_repeated(tmp_path: Path) -> None:
-    said: list[str] = []
+    messages: list[str] = []
 
     def fail(target: Path) -> None:
         target.write_text("half")
@@ -47,7 +47,7 @@ def test_a_failed_build_leaves_nothing_and_is_repeated(tmp_path: Path) -> None:
 
     file = tmp_path / "rootfs.tar"
     with pytest.raises(OSError, match="no space"):
-        cache.ensure(file, fail, cache.timed(said.append, "building", "built"))
-    assert said == ["building"]
+        cache.ensure(file, fail, cache.timed(messages.append, "building", "built"))
+    assert messages == ["building"]
     assert {path.name for path in tmp_path.iterdir()} <= {"rootfs.tar.lock"}
     assert cache.ensure(file, lambda target: target.write_text("whole")).read_text() == "whole"

@@ -32,7 +32,9 @@ def test_packages_that_need_many_others_are_more_work() -> None:
         (["a", "b", "c"], 300, "building it: 3 of 3 packages, linking"),
     ],
 )
-def test_the_time_left_is_said_after_a_minute(begun: list[str], seconds: float, line: str) -> None:
+def test_the_time_left_is_reported_after_a_minute(
+    begun: list[str], seconds: float, line: str
+) -> None:
     assert compiling.describe_progress("it", WORK, begun, seconds) == line
 
 
@@ -44,27 +46,27 @@ def test_thousands_can_be_read() -> None:
     assert line == "building Kubernetes 1.37: 1,240 of 2,669 packages, about 6 min left"
 
 
-def test_what_go_has_written_is_said_while_it_runs_and_taken_away(tmp_path: Path) -> None:
-    log, said = tmp_path / "build.log", list[str]()
+def test_what_go_has_written_is_reported_while_it_runs_and_taken_away(tmp_path: Path) -> None:
+    log, messages = tmp_path / "build.log", list[str]()
     log.write_text("a\nb\nc\n")  # of a build before
-    with compiling.show_progress("it", WORK, log, said.append):
+    with compiling.show_progress("it", WORK, log, messages.append):
         log.write_text("a\n")
         until(
-            lambda: "".join(said),
+            lambda: "".join(messages),
             lambda text: ("1 of 3" in text, text),
             within=60,
             what="the progress",
         )
-    assert said[-2:] == ["building it: 1 of 3 packages", ""]
-    assert "building it: 3 of 3 packages, linking" not in said
-    assert all(isinstance(line, Passing) for line in said)
+    assert messages[-2:] == ["building it: 1 of 3 packages", ""]
+    assert "building it: 3 of 3 packages, linking" not in messages
+    assert all(isinstance(line, Passing) for line in messages)
 
 
 def test_nothing_to_compile_is_nothing_to_say(tmp_path: Path) -> None:
-    said = list[str]()
-    with compiling.show_progress("it", {}, tmp_path / "build.log", said.append):
+    messages = list[str]()
+    with compiling.show_progress("it", {}, tmp_path / "build.log", messages.append):
         pass
-    assert said == []
+    assert messages == []
 
 
 @pytest.mark.parametrize(

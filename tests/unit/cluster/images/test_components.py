@@ -153,17 +153,17 @@ class TestBuild:
             return shell.Result(0, "", "")
 
         monkeypatch.setattr(shell, "run", run)
-        said: list[str] = []
-        built = components.build("thing", GO, said.append)
-        assert components.build("thing", GO, said.append) == built
+        messages: list[str] = []
+        built = components.build("thing", GO, messages.append)
+        assert components.build("thing", GO, messages.append) == built
         assert [path.name for path in built.iterdir()] == ["thingd"]
         assert built.stat().st_mode & 0o777 == 0o755
         [env] = runs
         assert (env["CGO_ENABLED"], env["GOTOOLCHAIN"], env["GOWORK"]) == ("1", "local", "off")
         assert env["GOFLAGS"] in ("", f"-p={facts.cores()}"), "none of the user's"
-        assert "thing v1.36.5" in said[0]
+        assert "thing v1.36.5" in messages[0]
 
-    def test_a_failure_leaves_nothing_and_says_what_go_said(
+    def test_a_failure_leaves_nothing_and_says_what_go_printed(
         self, folder: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         def run(argv: list[str], **_: object) -> shell.Result:

@@ -18,7 +18,7 @@ ALL = "cpuset cpu io memory pids"
         ("domain", ALL, None),
         (None, "", None),
     ],
-    ids=["missing controllers", "all controllers", "the root of a whole computer"],
+    ids=["missing controllers", "all controllers", "the root of a whole host"],
 )
 def test_processes_in_the_topmost_cgroup_are_moved(
     kind: str | None, given: str, expected: tuple[str, str] | None, tmp_path: Path

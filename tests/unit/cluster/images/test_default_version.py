@@ -53,7 +53,7 @@ def test_the_official_sites_give_the_newest_patch(
     machine: Machine, written: str | None, version: str
 ) -> None:
     assert version_for(machine, written) == version
-    assert not any("support" in line for line in machine.said)
+    assert not any("support" in line for line in machine.messages)
     machine.official = {}
     assert version_for(machine, written, sites=None) == version, "found again without a request"
 
@@ -69,9 +69,9 @@ def test_a_mirror_gives_the_newest_that_it_has(
 def test_without_a_supported_binary_one_line_says_so(machine: Machine) -> None:
     machine.conda = ["1.34.0", "1.34.9", "1.38.0"]
     assert version_for(machine, None, sites=False) == "1.34.3"
-    assert [line for line in machine.said if "support" in line] == [OUT_OF_SUPPORT]
+    assert [line for line in machine.messages if "support" in line] == [OUT_OF_SUPPORT]
     machine.ensure("1.34.3", prefer="conda-forge")
-    assert OUT_OF_SUPPORT not in machine.said, "an existing cluster has no choice"
+    assert OUT_OF_SUPPORT not in machine.messages, "an existing cluster has no choice"
 
 
 def test_a_newer_package_of_conda_forge_falls_back_to_the_pinned_one(machine: Machine) -> None:

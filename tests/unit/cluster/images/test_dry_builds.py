@@ -19,23 +19,23 @@ from kubedrill.system import dry_run
 def test_missing_nodes_are_named_with_version_and_source(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = Machine(monkeypatch)
     with dry_run.enabled(), pytest.raises(dry_run.Stopped, match=r"v1\.\S+ from modules"):
-        build.ensure(machine.engine, DEFAULT, frozenset(), print, "modules")
-    assert not build.is_built(machine.engine, DEFAULT)
+        build.ensure(machine.docker, DEFAULT, frozenset(), print, "modules")
+    assert not build.is_built(machine.docker, DEFAULT)
 
 
 def test_nodes_that_are_built_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = Machine(monkeypatch)
-    built = build.ensure(machine.engine, DEFAULT, frozenset(), print, "modules")
+    built = build.ensure(machine.docker, DEFAULT, frozenset(), print, "modules")
     with dry_run.enabled():
-        assert build.ensure(machine.engine, DEFAULT, frozenset(), print) == built
+        assert build.ensure(machine.docker, DEFAULT, frozenset(), print) == built
 
 
 def test_an_upgrade_learns_its_version_without_a_download(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = Machine(monkeypatch)
-    built = build.ensure(machine.engine, DEFAULT, frozenset(), print, "modules")
+    built = build.ensure(machine.docker, DEFAULT, frozenset(), print, "modules")
     with dry_run.enabled():
         _, bundle = build.upgrade_bundle(
-            machine.engine,
+            machine.docker,
             DEFAULT,
             frozenset(),
             print,

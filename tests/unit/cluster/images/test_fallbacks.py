@@ -63,7 +63,7 @@ def test_a_failure_leads_to_the_next_way_and_is_not_repeated(
     built = machine.ensure(DEFAULT, sites=True)
     assert way(built) == expected
     assert (machine.ensure(DEFAULT), machine.got) == (built, [])
-    assert built.store.volume in build.wanted(machine.engine, None), "so `kubedrill prune` keeps it"
+    assert built.store.volume in build.wanted(machine.docker, None), "so `kubedrill prune` keeps it"
 
 
 def test_one_line_names_the_failure_and_its_log(machine: Machine) -> None:
@@ -77,9 +77,11 @@ def test_one_line_names_the_failure_and_its_log(machine: Machine) -> None:
     machine.fails, machine.error = {"base on ubuntu"}, failed
     machine.ensure(DEFAULT, sites=True)
     start = "the nodes' software comes from packages on debian bookworm by mmdebstrap instead"
-    (log,) = re.fullmatch(rf"{start}: base failed: line 99 \(log: (.+)\)", machine.said[1]).groups()
+    (log,) = re.fullmatch(
+        rf"{start}: base failed: line 99 \(log: (.+)\)", machine.messages[1]
+    ).groups()
     assert output in Path(log).read_text()
-    assert len(machine.said) == 2
+    assert len(machine.messages) == 2
 
 
 @pytest.mark.parametrize("kind", [KubedrillError, tarfile.ReadError, ValueError, FileNotFoundError])
@@ -122,11 +124,11 @@ def test_a_named_source_takes_the_next_base_but_no_other_source(machine: Machine
 def test_a_base_alone_falls_back_too(machine: Machine) -> None:
     """With Docker in a VM, `up` needs a base before it chooses a source."""
     machine.fails = {"base on ubuntu"}
-    assert build.ensure_base(machine.engine, machine.said.append)
-    assert "instead: base failed: 404 (log: " in machine.said[0]
+    assert build.ensure_base(machine.docker, machine.messages.append)
+    assert "instead: base failed: 404 (log: " in machine.messages[0]
     machine.fails = {"base"}
     with pytest.raises(BuildFailed, match="base failed"):
-        build.ensure_base(machine.engine, print)
+        build.ensure_base(machine.docker, print)
 
 
 def up(
@@ -158,7 +160,7 @@ class TestFirstCluster:
     def test_it_says_why_and_a_named_source_tries_again(self, machine: Machine) -> None:
         up(machine, TimedOut("no API"))
         up(machine)
-        assert "from packages did not come up; to try it again, add --source" in machine.said[0]
+        assert "from packages did not come up; to try it again, add --source" in machine.messages[0]
         assert (up(machine, source="packages")[0], machine.got) == (USUAL, [])
         assert up(machine)[0] == USUAL
 

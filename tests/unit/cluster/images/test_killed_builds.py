@@ -22,7 +22,7 @@ STORE = store.Store(
 )
 
 
-class OldEngine(Docker):
+class OldDocker(Docker):
     """Has containers of killed builds, and refuses to remove a volume that one of them uses."""
 
     def __init__(self) -> None:
@@ -55,9 +55,9 @@ class OldEngine(Docker):
 
 
 def test_the_next_build_goes_on() -> None:
-    engine = OldEngine()
+    docker = OldDocker()
     with pytest.raises(BuildFailed, match="could not be filled"):
-        store.fill(engine, STORE, [], {}, "an image", frozenset(), lambda _: None)
-    assert list(engine.there) == ["another"], "which another build may be using"
-    engine.remove_builders()
-    assert engine.there == {}
+        store.fill(docker, STORE, [], {}, "an image", frozenset(), lambda _: None)
+    assert list(docker.there) == ["another"], "which another build may be using"
+    docker.remove_builders()
+    assert docker.there == {}

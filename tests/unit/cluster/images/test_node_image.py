@@ -1,4 +1,4 @@
-"""What Docker's engine is asked for when a node, or the image of nodes, is made."""
+"""What Docker is asked for when a node, or the image of nodes, is made."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from kubedrill.cluster.images.nodes import node_image
-from kubedrill.cluster.nodes.docker import docker_client as docker_engine
+from kubedrill.cluster.nodes.docker import docker_client as client_module
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.system.errors import KubedrillError, NotFound
 
@@ -31,10 +31,10 @@ class Api:
 
 
 def connect(monkeypatch: pytest.MonkeyPatch, api: object) -> None:
-    """Let Docker's library find an engine with that API."""
+    """Let Docker's library find a Docker daemon with that API."""
     monkeypatch.setattr(api, "request", None, raising=False)
     client = SimpleNamespace(api=api, ping=lambda: True)
-    monkeypatch.setattr(docker_engine.docker, "from_env", lambda **_: client)
+    monkeypatch.setattr(client_module.docker, "from_env", lambda **_: client)
 
 
 def test_a_node_gets_no_proxy_of_the_user_s(monkeypatch: Any) -> None:
@@ -50,7 +50,7 @@ def test_a_node_gets_no_proxy_of_the_user_s(monkeypatch: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "raised"),
+    ("message", "raised"),
     [
         ("Container 1f is not running", NotFound),  # made, but not started yet; or ended
         ("Container 1f is restarting, wait until the container is running", NotFound),
@@ -58,16 +58,18 @@ def test_a_node_gets_no_proxy_of_the_user_s(monkeypatch: Any) -> None:
     ],
 )
 def test_a_container_that_does_not_run_can_run_no_command(
-    monkeypatch: pytest.MonkeyPatch, said: str, raised: type[KubedrillError]
+    monkeypatch: pytest.MonkeyPatch, message: str, raised: type[KubedrillError]
 ) -> None:
     def refuse(*_: object, **__: object) -> None:
-        raise docker_engine.docker.errors.APIError("409 Client Error: Conflict", explanation=said)
+        raise client_module.docker.errors.APIError(
+            "409 Client Error: Conflict", explanation=message
+        )
 
     connect(monkeypatch, SimpleNamespace(exec_create=refuse))
     with pytest.raises(KubedrillError) as caught:
         Docker().execute("lab-worker-1", ["true"])
     assert type(caught.value) is raised
-    assert caught.value.evidence == (said,)
+    assert caught.value.evidence == (message,)
 
 
 def test_an_image_has_the_same_modes_whatever_the_umask_was(tmp_path: Path) -> None:

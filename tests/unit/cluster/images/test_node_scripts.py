@@ -120,7 +120,7 @@ def test_a_boot_that_was_cut_off_is_done_again(node: Node) -> None:
     ]
 
 
-def test_a_damaged_store_is_told_and_the_node_boots(node: Node) -> None:
+def test_a_damaged_store_is_reported_and_the_node_boots(node: Node) -> None:
     (node.store / "sandbox-image").write_text("")
     found = node.boot()
     assert found.status == 0
@@ -139,7 +139,7 @@ def test_a_damaged_store_is_told_and_the_node_boots(node: Node) -> None:
         ("options ndots:0", "192.0.2.7", ["192.0.2.7"]),
     ],
 )
-def test_pods_ask_the_servers_that_the_engine_names_at_each_start(
+def test_pods_ask_the_servers_that_docker_names_at_each_start(
     tmp_path: Path, written: str, known: str, servers: list[str]
 ) -> None:
     (tmp_path / "kubedrill").mkdir()
@@ -152,7 +152,7 @@ def test_pods_ask_the_servers_that_the_engine_names_at_each_start(
     assert found.splitlines() == [f"nameserver {server}" for server in servers]
 
 
-def test_a_computer_without_a_store(node: Node) -> None:
+def test_a_host_without_a_store(node: Node) -> None:
     assert node.boot("") == shell.Result(0, "", "")
     assert not node.snapshots.exists()
 
@@ -166,12 +166,12 @@ def test_a_machine_id_is_kept_where_it_is_whole(tmp_path: Path, left: str | None
     kept = tmp_path / "machine-id"
     if left is not None:
         kept.write_text(left)
-    said = shell.run(
+    output = shell.run(
         ["sh", "-euc", part.replace("/var/lib/kubedrill", str(tmp_path)) + "\necho $machine"]
     ).stdout
-    assert said == kept.read_text()
-    assert len(said) == 33
-    assert (said == left) == (left is not None and len(left) == 33)
+    assert output == kept.read_text()
+    assert len(output) == 33
+    assert (output == left) == (left is not None and len(left) == 33)
 
 
 class TestServingCertificates:
@@ -224,9 +224,9 @@ class TestServingCertificates:
             for end in reversed(ends):
                 with contextlib.suppress(ssl.SSLWantReadError):
                     end.do_handshake()
-        told = ends[1].getpeercert()
-        assert told is not None
-        alternatives: Any = told["subjectAltName"]
+        presented = ends[1].getpeercert()
+        assert presented is not None
+        alternatives: Any = presented["subjectAltName"]
         return set(alternatives)
 
     def test_the_kubelets_stays_and_the_others_last_as_long_as_the_node_runs(

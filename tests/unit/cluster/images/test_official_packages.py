@@ -1,4 +1,4 @@
-"""Source 'packages': what it asks of the engine, what it records,
+"""Source 'packages': what it asks of Docker, what it records,
 and what its content addresses depend on.
 """
 
@@ -59,8 +59,8 @@ PROGRAMS = {
 }
 
 
-class FakeEngine:
-    """Records what it is asked, and answers as Docker's engine would where all goes well."""
+class FakeDocker:
+    """Records what it is asked, and answers as Docker would where all goes well."""
 
     def __init__(self) -> None:
         self.images: set[str] = {node_image.rootfs_image(SUITE)}
@@ -145,7 +145,7 @@ class FakeEngine:
 
 
 def fetched(what: str) -> bytes:
-    """The folder that fetch.sh makes, as the engine sends it."""
+    """The folder that fetch.sh makes, as Docker sends it."""
     programs = {
         "containerd": ("bin/containerd", "bin/containerd-shim-runc-v2", "bin/ctr"),
         "runc": ("bin/runc",),
@@ -174,26 +174,26 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def source(
-    engine: FakeEngine,
+    docker: FakeDocker,
     kubernetes: str = "1.37",
     compiler: str | None = GO,
     say: Callable[[str], None] = lambda _: None,
 ) -> Builder:
-    return make_builder(engine, kubernetes, SUITE, compiler, frozenset(), say)  # type: ignore[arg-type]
+    return make_builder(docker, kubernetes, SUITE, compiler, frozenset(), say)  # type: ignore[arg-type]
 
 
 def test_node_image() -> None:
-    engine = FakeEngine()
-    tag = source(engine).node_image()
+    docker = FakeDocker()
+    tag = source(docker).node_image()
     releases = {
         name: components.load(name).version for name in ("containerd", "cri-tools", "cni-plugins")
     }
-    assert sorted(run for run in engine.runs if "/collect.sh" not in run[1]) == sorted(
+    assert sorted(run for run in docker.runs if "/collect.sh" not in run[1]) == sorted(
         (node_image.rootfs_image(SUITE), ["/bin/sh", "/fetch.sh", "/fetched", "", *release])
         for release in {**releases, "runc": "v1.5.2", "kubernetes": version()}.items()
     )
-    assert engine.has_image(tag)
-    programs = {name for name in engine.context if name.startswith(("bin/", "cni/"))}
+    assert docker.has_image(tag)
+    programs = {name for name in docker.context if name.startswith(("bin/", "cni/"))}
     assert programs == {
         "bin/containerd",
         "bin/containerd-shim-runc-v2",
@@ -203,18 +203,18 @@ def test_node_image() -> None:
         "cni/bridge",
     }
     assert {"Dockerfile", "files/etc/crictl.yaml", "files/usr/local/sbin/runc"} <= set(
-        engine.context
+        docker.context
     )
 
 
 def test_store() -> None:
-    engine = FakeEngine()
-    made = source(engine).image_store()
+    docker = FakeDocker()
+    made = source(docker).image_store()
     assert parts.find(made.parts, "etcd") == parts.NodePart("etcd", "3.7.0-0", "official"), (
         "as kubeadm chose it"
     )
     assert replace(made, parts=()) == store.Store(
-        volume=source(engine).store_name,
+        volume=source(docker).store_name,
         kubernetes=version(),
         etcd_tag=None,
         dns_tag=None,
@@ -223,104 +223,104 @@ def test_store() -> None:
         images=(*LISTED, flannel(), *VOLUMES, store.HELLO, store.ADDON_MANAGER, policies_image()),
     )
     argv = ["/bin/sh", "/fetch.sh", "/fetched", "", "kubernetes", version()]
-    assert (node_image.rootfs_image(SUITE), argv) in engine.runs
-    assert engine.runs[-2:] == [
-        (source(engine).node_name, argv)
+    assert (node_image.rootfs_image(SUITE), argv) in docker.runs
+    assert docker.runs[-2:] == [
+        (source(docker).node_name, argv)
         for argv in (["/pull.sh"], ["cp", "/finished.json", "/store/"])
     ]
-    assert engine.loaded["build/pull"].decode().splitlines() == [*LISTED, flannel(), *VOLUMES]
-    assert engine.loaded["build/sandbox-image"].decode() == PAUSE
-    assert engine.loaded["build/bin/kubelet"] == b"bin/kubelet"
+    assert docker.loaded["build/pull"].decode().splitlines() == [*LISTED, flannel(), *VOLUMES]
+    assert docker.loaded["build/sandbox-image"].decode() == PAUSE
+    assert docker.loaded["build/bin/kubelet"] == b"bin/kubelet"
     assert {"pull.sh", "store.sh", "build/bin/kubeadm", "build/bin/etcdutl", "build/00.tar"} <= set(
-        engine.loaded
+        docker.loaded
     )
-    assert store.find(engine, made.volume) == made  # type: ignore[arg-type]
+    assert store.find(docker, made.volume) == made  # type: ignore[arg-type]
 
 
 def test_without_go_the_list_lacks_what_is_compiled() -> None:
-    engine = FakeEngine()
-    made = source(engine, compiler=None).image_store()
+    docker = FakeDocker()
+    made = source(docker, compiler=None).image_store()
     assert made.images == (*LISTED, flannel(), *VOLUMES)
-    assert not [name for name in engine.loaded if name.endswith(".tar")]
+    assert not [name for name in docker.loaded if name.endswith(".tar")]
     assert {part.origin for part in made.parts} == {"official", "distribution"}
 
 
-def test_a_store_that_another_user_of_the_engine_has_filled_is_taken(
+def test_a_store_that_another_user_of_docker_has_filled_is_taken(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine = FakeEngine()
-    filled = source(engine).image_store()
+    docker = FakeDocker()
+    filled = source(docker).image_store()
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "another"))
-    volumes, engine.runs = dict(engine.kept), []
-    assert source(engine).ready(), "else everything would be built again"
+    volumes, docker.runs = dict(docker.kept), []
+    assert source(docker).ready(), "else everything would be built again"
     for _ in range(2):
-        assert source(engine).image_store() == filled
-    assert engine.kept == volumes
-    assert [argv for _, argv in engine.runs] == [["cat", f"/store/{store.FINISHED}"]]
+        assert source(docker).image_store() == filled
+    assert docker.kept == volumes
+    assert [argv for _, argv in docker.runs] == [["cat", f"/store/{store.FINISHED}"]]
 
 
 def test_a_store_that_nobody_has_finished_is_filled_anew() -> None:
-    engine = FakeEngine()
-    volume = source(engine).store_name
-    engine.kept[volume] = {store.LABEL: "of a killed one"}
-    assert source(engine).image_store().volume == volume
-    assert engine.kept[volume] != {store.LABEL: "of a killed one"}
+    docker = FakeDocker()
+    volume = source(docker).store_name
+    docker.kept[volume] = {store.LABEL: "of a killed one"}
+    assert source(docker).image_store().volume == volume
+    assert docker.kept[volume] != {store.LABEL: "of a killed one"}
 
 
 def test_nothing_is_fetched_twice() -> None:
-    engine = FakeEngine()
-    assert not source(engine).ready()
-    tag, made = source(engine).node_image(), source(engine).image_store()
-    assert source(engine).ready()
-    before = list(engine.runs)
-    assert (source(engine).node_image(), source(engine).image_store()) == (tag, made)
-    assert engine.runs == before
-    # The engine forgot all, the cache did not: only the volume is filled again.
-    engine.images, engine.kept = {node_image.rootfs_image(SUITE)}, {}
-    source(engine).image_store()
-    assert [argv[:2] for _, argv in engine.runs[len(before) :] if "/fetch.sh" in argv] == []
+    docker = FakeDocker()
+    assert not source(docker).ready()
+    tag, made = source(docker).node_image(), source(docker).image_store()
+    assert source(docker).ready()
+    before = list(docker.runs)
+    assert (source(docker).node_image(), source(docker).image_store()) == (tag, made)
+    assert docker.runs == before
+    # Docker forgot all, the cache did not: only the volume is filled again.
+    docker.images, docker.kept = {node_image.rootfs_image(SUITE)}, {}
+    source(docker).image_store()
+    assert [argv[:2] for _, argv in docker.runs[len(before) :] if "/fetch.sh" in argv] == []
 
 
 def test_one_node_image_serves_all_minors() -> None:
-    engine = FakeEngine()
-    assert source(engine, "1.36").node_name == source(engine, "1.37").node_name
-    assert source(engine, "1.36").store_name != source(engine, "1.37").store_name
+    docker = FakeDocker()
+    assert source(docker, "1.36").node_name == source(docker, "1.37").node_name
+    assert source(docker, "1.36").store_name != source(docker, "1.37").store_name
 
 
 def test_the_volume_names_the_exact_version_and_is_not_that_of_modules() -> None:
-    named = source(FakeEngine()).store_name
+    named = source(FakeDocker()).store_name
     assert named.startswith(f"kubedrill-store-{version()}-")
     assert named != store.name("1.37", SUITE, GO)
-    assert source(FakeEngine()).node_name != node_image.name(SUITE, GO)
+    assert source(FakeDocker()).node_name != node_image.name(SUITE, GO)
 
 
 @pytest.mark.parametrize("compiler", [GO, None])
 def test_a_failed_fetch_leaves_nothing_behind(cache: Path, compiler: str | None) -> None:
-    engine = FakeEngine()
-    engine.fetch = Result(22, "", "curl: (22) The requested URL returned error: 404\n")
+    docker = FakeDocker()
+    docker.fetch = Result(22, "", "curl: (22) The requested URL returned error: 404\n")
     with pytest.raises(BuildFailed, match=r"kubernetes \S+ could not be fetched") as caught:
-        source(engine, compiler=compiler).image_store()
+        source(docker, compiler=compiler).image_store()
     assert "404" in str(caught.value)
     assert [path.name for path in (cache / "packages").iterdir() if path.is_dir()] == []
 
 
 def test_a_failed_pull_leaves_no_store() -> None:
-    engine = FakeEngine()
-    engine.fill = Result(1, "", f"could not pull {PAUSE}\n")
+    docker = FakeDocker()
+    docker.fill = Result(1, "", f"could not pull {PAUSE}\n")
     with pytest.raises(BuildFailed, match="could not be filled") as caught:
-        source(engine).image_store()
+        source(docker).image_store()
     assert f"could not pull {PAUSE}" in str(caught.value)
-    assert not source(engine).ready()
-    assert engine.kept == {}
+    assert not source(docker).ready()
+    assert docker.kept == {}
 
 
 @pytest.mark.parametrize(
     ("image", "failed"), [(PAUSE, ["kubernetes"]), (VOLUMES[1], ["local-path-provisioner"])]
 )
 def test_a_failed_pull_is_the_failure_of_one_part(image: str, failed: list[str]) -> None:
-    engine = FakeEngine()
-    engine.fill = Result(1, "", f"429 Too Many Requests\ncould not pull {image}\n")
-    builder = source(engine)
+    docker = FakeDocker()
+    docker.fill = Result(1, "", f"429 Too Many Requests\ncould not pull {image}\n")
+    builder = source(docker)
     with pytest.raises(BuildFailed):
         builder.image_store()
     assert [part.name for part in builder.failed] == failed
@@ -356,7 +356,7 @@ def test_content_addresses_follow_their_inputs(
     shutil.copytree(paths.repository() / "images", copy / "images")
     monkeypatch.setattr(paths, "repository", lambda: copy)
     monkeypatch.setattr(versions, "repository", lambda: copy)
-    it = source(FakeEngine())
+    it = source(FakeDocker())
     before = (it.node_name, it.store_name)
     file = copy / "images" / changed
     text = file.read_text()
@@ -371,14 +371,14 @@ def test_content_addresses_follow_their_inputs(
         for module in modules:
             text = text.replace(module, f"{module}9")
     file.write_text(text + ("\nanother-package\n" if changed == "packages.txt" else "\n"))
-    it = source(FakeEngine())
+    it = source(FakeDocker())
     assert (it.node_name != before[0], it.store_name != before[1]) == (of_node, of_store)
 
 
 def test_names_do_not_depend_on_the_release_of_go() -> None:
     it, with_other = (
-        source(FakeEngine()),
-        source(FakeEngine(), compiler="go version go1.27.0 linux/amd64"),
+        source(FakeDocker()),
+        source(FakeDocker(), compiler="go version go1.27.0 linux/amd64"),
     )
     assert (it.node_name, it.store_name) == (with_other.node_name, with_other.store_name)
 
@@ -415,16 +415,16 @@ def test_unpack_takes_files_alone_and_keeps_them_inside(tmp_path: Path) -> None:
 def test_a_mirror_stands_for_every_site_and_changes_no_name(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    before = (source(FakeEngine()).node_name, source(FakeEngine()).store_name)
+    before = (source(FakeDocker()).node_name, source(FakeDocker()).store_name)
     monkeypatch.setenv(official_downloads.MIRROR, "http://mirror:8080/sites/")
-    engine = FakeEngine()
-    made = source(engine).image_store()
-    assert (source(engine).node_name, made.volume) == before
+    docker = FakeDocker()
+    made = source(docker).image_store()
+    assert (source(docker).node_name, made.volume) == before
     assert made.images[:4] == (*LISTED, flannel())
-    assert {argv[3] for _, argv in engine.runs if "/fetch.sh" in argv} == {
+    assert {argv[3] for _, argv in docker.runs if "/fetch.sh" in argv} == {
         "http://mirror:8080/sites"
     }
-    assert engine.loaded["build/pull"].decode().splitlines() == [
+    assert docker.loaded["build/pull"].decode().splitlines() == [
         f"{image} http://mirror:8080/sites/{image.split('/')[0]}/v2"
         for image in (*LISTED, flannel(), *VOLUMES)
     ]

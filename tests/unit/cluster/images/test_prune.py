@@ -30,8 +30,8 @@ GO = "go version go1.26.8 linux/amd64"
 SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
 
 
-class FakeEngine:
-    """An engine with images, volumes and containers."""
+class FakeDocker:
+    """A Docker daemon with images, volumes and containers."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -81,12 +81,12 @@ class FakeEngine:
 
 
 @pytest.fixture
-def engine(tmp_path: Path) -> FakeEngine:
-    return FakeEngine(tmp_path)
+def docker(tmp_path: Path) -> FakeDocker:
+    return FakeDocker(tmp_path)
 
 
-def real(engine: FakeEngine) -> Docker:
-    return cast(Docker, engine)
+def real(docker: FakeDocker) -> Docker:
+    return cast(Docker, docker)
 
 
 class TestAddresses:
@@ -109,38 +109,38 @@ class TestAddresses:
         assert prune.superseded(builds, {NEW}) == [builds[1]]
 
     def test_checkpoints_use_what_their_nodes_were_made_of(
-        self, engine: FakeEngine, tmp_path: Path
+        self, docker: FakeDocker, tmp_path: Path
     ) -> None:
         binds = [f"kubedrill-store-v1.36.5-{OLD}:/var/lib/kubedrill/stores/v1.36.5:ro"]
         index = json.dumps({"nodes": {"lab-worker-1": {"host": {"Binds": binds}}}})
-        engine.checkpoints = [{"kubedrill.checkpoint": "a"}, {"kubedrill.checkpoint.index": index}]
-        assert prune.in_use(real(engine), tmp_path) == {OLD}
+        docker.checkpoints = [{"kubedrill.checkpoint": "a"}, {"kubedrill.checkpoint.index": index}]
+        assert prune.in_use(real(docker), tmp_path) == {OLD}
 
     def test_containers_and_vms_use_what_they_are_made_of(
-        self, engine: FakeEngine, tmp_path: Path
+        self, docker: FakeDocker, tmp_path: Path
     ) -> None:
         mounts = [{"Name": f"kubedrill-store-v1.37.2-{OLD}"}, {"Source": "/lib"}]
-        engine.running = [{"Image": f"kubedrill/node:{USED}", "Mounts": mounts}]
+        docker.running = [{"Image": f"kubedrill/node:{USED}", "Mounts": mounts}]
         (tmp_path / "lab").mkdir()
         (tmp_path / "lab" / "spec.json").write_text(f'{{"box": "kubedrill-{NEW}"}}')
-        assert prune.in_use(real(engine), tmp_path) == {USED, OLD, NEW}
-        assert prune.in_use(real(FakeEngine(tmp_path)), tmp_path / "none") == set()
+        assert prune.in_use(real(docker), tmp_path) == {USED, OLD, NEW}
+        assert prune.in_use(real(FakeDocker(tmp_path)), tmp_path / "none") == set()
 
 
 class TestShelves:
-    def test_images_of_ours_alone(self, engine: FakeEngine) -> None:
-        engine.tags = [
+    def test_images_of_ours_alone(self, docker: FakeDocker) -> None:
+        docker.tags = [
             [f"kubedrill/node:{OLD}", f"mine:{OLD}"],
             None,
             [f"kubedrill/rootfs:debian-bookworm-{NEW}"],
             ["debian:12"],
             [f"kubedrill/checkpoint:{OLD}"],
         ]
-        shelf = Images(real(engine))
+        shelf = Images(real(docker))
         names = [f"kubedrill/node:{OLD}", f"kubedrill/rootfs:debian-bookworm-{NEW}"]
         assert shelf.builds() == [Build("image", name, 3) for name in names]
         shelf.remove(shelf.builds()[0])
-        assert engine.removed == names[:1]
+        assert docker.removed == names[:1]
 
     def test_files_that_are_finished(self, tmp_path: Path) -> None:
         for name in (f"etcd-{OLD}", f".etcd-{NEW}"):
@@ -162,7 +162,7 @@ class TestShelves:
         ]
 
     def test_what_killed_builds_left(
-        self, engine: FakeEngine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+        self, docker: FakeDocker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         """Not what may still be at work: its folder is old, what it writes into it is not."""
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
@@ -182,7 +182,7 @@ class TestShelves:
             ):
                 os.utime(path, (when, when))
         places = prune.shelves(
-            real(engine), vagrant=tmp_path / "none", disks=tmp_path / "none", refresh=lambda: None
+            real(docker), vagrant=tmp_path / "none", disks=tmp_path / "none", refresh=lambda: None
         )
         looked, _ = prune.prune(places, (), dry=True)
         gone, refused = prune.prune(places, (), dry=False)
@@ -223,7 +223,7 @@ class TestShelves:
         assert prune.Unfinished(tmp_path / "none", "left").builds() == []
 
     def test_every_place_of_this_machine(
-        self, engine: FakeEngine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+        self, docker: FakeDocker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
         cached, disks, boxes = (
@@ -237,7 +237,7 @@ class TestShelves:
         (disks / "kubedrill-lab-worker-1.img").write_text("")
         refreshed: list[int] = []
         places = prune.shelves(
-            real(engine),
+            real(docker),
             vagrant=tmp_path / "vagrant",
             disks=disks,
             refresh=lambda: refreshed.append(1),
@@ -253,38 +253,40 @@ class TestShelves:
 
 
 class TestPrune:
-    def test_what_is_in_use_after_all_is_told_and_the_rest_goes(self, engine: FakeEngine) -> None:
-        engine.stores = [
+    def test_what_is_in_use_after_all_is_reported_and_the_rest_goes(
+        self, docker: FakeDocker
+    ) -> None:
+        docker.stores = [
             f"kubedrill-store-busy-{OLD}",
             f"kubedrill-store-v1.36.5-{OLD}",
             f"kubedrill-store-v1.37.2-{NEW}",
         ]
-        shelf = Stores(real(engine))
+        shelf = Stores(real(docker))
         gone, refused = prune.prune([shelf], {NEW}, dry=False)
         assert (
-            [build.name for build in gone] == engine.removed == [f"kubedrill-store-v1.36.5-{OLD}"]
+            [build.name for build in gone] == docker.removed == [f"kubedrill-store-v1.36.5-{OLD}"]
         )
         assert len(refused) == 1
         assert "volume is in use" in refused[0]
 
-    def test_docker_measures_a_store_that_the_user_cannot_see(self, engine: FakeEngine) -> None:
-        engine.stores = [f"kubedrill-store-v1.36.5-{OLD}"]
-        engine.folder /= "closed"
-        assert [build.mebibytes for build in Stores(real(engine)).builds()] == [700]
+    def test_docker_measures_a_store_that_the_user_cannot_see(self, docker: FakeDocker) -> None:
+        docker.stores = [f"kubedrill-store-v1.36.5-{OLD}"]
+        docker.folder /= "closed"
+        assert [build.mebibytes for build in Stores(real(docker)).builds()] == [700]
 
-    def test_a_look_removes_nothing(self, engine: FakeEngine) -> None:
-        engine.stores = [f"kubedrill-store-v1.36.5-{OLD}"]
-        gone, refused = prune.prune([Stores(real(engine))], set(), dry=True)
-        assert [build.name for build in gone] == engine.stores
-        assert (engine.removed, refused) == ([], [])
+    def test_a_look_removes_nothing(self, docker: FakeDocker) -> None:
+        docker.stores = [f"kubedrill-store-v1.36.5-{OLD}"]
+        gone, refused = prune.prune([Stores(real(docker))], set(), dry=True)
+        assert [build.name for build in gone] == docker.stores
+        assert (docker.removed, refused) == ([], [])
 
 
 class TestWanted:
     def test_each_name_has_its_address(
-        self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine
+        self, monkeypatch: pytest.MonkeyPatch, docker: FakeDocker
     ) -> None:
         monkeypatch.setattr(building.rootfs, "choose", lambda: SUITE)
-        names = building.wanted(real(engine), GO)
+        names = building.wanted(real(docker), GO)
         assert all(len(prune.addresses(name)) == 1 for name in names)
         text = " ".join(names)
         for part in ("kubedrill/node:", "kubedrill-store-v1.37", "kubedrill-store-v1.36"):
@@ -293,31 +295,31 @@ class TestWanted:
     def test_what_was_just_built_stays(
         self,
         monkeypatch: pytest.MonkeyPatch,
-        engine: FakeEngine,
+        docker: FakeDocker,
         capsys: pytest.CaptureFixture[str],
     ) -> None:
         monkeypatch.setattr(building, "compiler_or_none", lambda: GO)
         monkeypatch.setattr(building.rootfs, "choose", lambda: SUITE)
         monkeypatch.setattr(host.rootfs, "choose", lambda: SUITE)
         monkeypatch.setattr(
-            host.cluster, "local_platform", lambda _console: type("Lab", (), {"docker": engine})
+            host.cluster, "local_platform", lambda _console: type("Lab", (), {"docker": docker})
         )
-        monkeypatch.setattr(prune, "shelves", lambda *_, **__: [Images(real(engine))])
+        monkeypatch.setattr(prune, "shelves", lambda *_, **__: [Images(real(docker))])
         current = next(
-            name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill/node:")
+            name for name in building.wanted(real(docker), GO) if name.startswith("kubedrill/node:")
         )
         stored = next(
             name
-            for name in building.wanted(real(engine), GO)
+            for name in building.wanted(real(docker), GO)
             if name.startswith("kubedrill-store-")
         )
         kind = host.image.compute_node_image_name(stored, SUITE, GO)
-        engine.tags = [[current], [f"kubedrill/node:{OLD}"], [kind]]
+        docker.tags = [[current], [f"kubedrill/node:{OLD}"], [kind]]
         assert host.prune(Console(), dry=False) == 0
-        assert engine.removed == [f"kubedrill/node:{OLD}"]
+        assert docker.removed == [f"kubedrill/node:{OLD}"]
         assert "3 MiB are free again" in capsys.readouterr().out
-        engine.tags = [[current]]
+        docker.tags = [[current]]
         assert host.prune(Console(), dry=False) == 0
         assert "there are no unused builds" in capsys.readouterr().out
         assert host.prune(Console(), dry=False, everything=True) == 0
-        assert engine.removed[-1] == current
+        assert docker.removed[-1] == current

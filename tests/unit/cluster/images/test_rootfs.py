@@ -372,16 +372,16 @@ class TestRecipe:
 
         monkeypatch.setattr(shell, "run", run)
         suite = rootfs.Suite("debian", "bookworm", DEB822, "why")
-        said: list[str] = []
-        first = rootfs.build(suite, said.append)
-        assert rootfs.build(suite, said.append) == first
+        messages: list[str] = []
+        first = rootfs.build(suite, messages.append)
+        assert rootfs.build(suite, messages.append) == first
         assert first.read_text() == "a tar"
         [argv] = runs
         assert argv[0] == "mmdebstrap"
         assert argv[-3] == "bookworm"
         assert argv[-1].endswith("node.sources"), "the name tells apt the form"
         assert any("systemd" in word and word.startswith("--include=") for word in argv)
-        assert "(why)" in said[0]
+        assert "(why)" in messages[0]
 
     def test_nodes_get_no_manuals(self, tmp_path: Path) -> None:
         for file in ("doc/tar/copyright", "man/man1/tar.1", "locale/de/tar.mo", "zoneinfo/UTC"):

@@ -76,15 +76,15 @@ class TestLocations:
         assert "hunter2" not in str(raised.value)
 
     @pytest.mark.parametrize(
-        ("text", "told"),
+        ("text", "message"),
         [
             (f"b.tar@{'ab' * 32}", f"write: b.tar@{DIGEST}"),
             (".", "is a directory"),
             ("", "there is no file ''"),
         ],
     )
-    def test_usual_mistakes_are_named(self, text: str, told: str) -> None:
-        with pytest.raises(InvalidSpec, match=told):
+    def test_usual_mistakes_are_named(self, text: str, message: str) -> None:
+        with pytest.raises(InvalidSpec, match=message):
             saved_location.parse_origin(text, versions.DEFAULT)
 
     def test_digests(self) -> None:
@@ -162,7 +162,7 @@ class TestRefusals:
         assert "not a regular file" in self.refusal(file)
 
     @pytest.mark.parametrize(
-        ("fields", "told"),
+        ("fields", "message"),
         [
             ({"architecture": "arm64"}, "is for arm64, but Docker runs on amd64"),
             ({"recipes": "0123"}, "saved by another version of kubedrill"),
@@ -172,8 +172,8 @@ class TestRefusals:
             ({"built": {}}, "is not a saved build"),
         ],
     )
-    def test_descriptions(self, fields: dict[str, Any], told: str) -> None:
-        assert told in self.refusal(
+    def test_descriptions(self, fields: dict[str, Any], message: str) -> None:
+        assert message in self.refusal(
             saved_builds.write(Path("build.tar"), saved_builds.description(**fields))
         )
 
@@ -290,9 +290,9 @@ class TestLoaded:
             build.Attempts, "try_builders", lambda *_: saved_builds.built("own", "own")
         )
         for wanted, count in (("1.34", 1), ("1.33", 0)):
-            said: list[str] = []
-            build.ensure(NO_DOCKER, wanted, frozenset(), said.append)
-            assert "".join(said).count("images/ has changed") == count
+            messages: list[str] = []
+            build.ensure(NO_DOCKER, wanted, frozenset(), messages.append)
+            assert "".join(messages).count("images/ has changed") == count
 
     @pytest.mark.parametrize(("own_is_built", "taken"), [(True, "own"), (False, "a")])
     def test_a_cluster_of_another_source_keeps_its_own_build(

@@ -51,7 +51,7 @@ def test_it_has_a_kernel_and_a_way_in(distribution: str, kernel: str) -> None:
     assert {"openssh-server", "initramfs-tools"} <= set(found)
 
 
-def test_none_is_made_where_computers_are_no_pcs() -> None:
+def test_none_is_made_where_hosts_are_no_pcs() -> None:
     with pytest.raises(MissingPrerequisite, match="aarch64"):
         vagrant_box.packages(SUITE, "aarch64")
 
@@ -64,7 +64,7 @@ def test_a_missing_virtualbox_is_not_left_to_setup(monkeypatch: pytest.MonkeyPat
     assert "kubedrill setup" not in str(refused.value)
 
 
-def test_vagrant_is_told_what_it_is() -> None:
+def test_vagrant_learns_what_it_is() -> None:
     assert json.loads(vagrant_box.metadata()) == {
         "provider": "libvirt",
         "format": "qcow2",

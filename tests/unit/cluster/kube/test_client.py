@@ -170,11 +170,11 @@ class TestSnapshots:
     def test_a_node_has_a_pod_network_once_flannel_says_so(
         self, api: Api, kube: Kube, status: str, routed: bool
     ) -> None:
-        said = {"type": "NetworkUnavailable", "status": status, "reason": "FlannelIsUp"}
-        api.lists("/api/v1/nodes", {**NEW_NODE, "status": {"conditions": [said]}})
+        fields = {"type": "NetworkUnavailable", "status": status, "reason": "FlannelIsUp"}
+        api.lists("/api/v1/nodes", {**NEW_NODE, "status": {"conditions": [fields]}})
         assert [node.routed for node in kube.nodes()] == [routed]
 
-    def test_those_without_a_computer(self, api: Api, kube: Kube) -> None:
+    def test_those_without_a_machine(self, api: Api, kube: Kube) -> None:
         there = {
             "metadata": {"name": "hollow-1"},
             "spec": {},
@@ -220,8 +220,8 @@ class TestSnapshots:
             {"conditions": [nowhere]},
         ]
         api.lists("/api/v1/pods", *({**NEW_POD, "status": status} for status in states))
-        told = [pod.why for pod in kube.pods()]
-        assert told == ["ImagePullBackOff: Back-off pulling image x", "", "0/3 nodes"]
+        reasons = [pod.why for pod in kube.pods()]
+        assert reasons == ["ImagePullBackOff: Back-off pulling image x", "", "0/3 nodes"]
         assert checks.pods_running(kube.pods(), 3)[1].count("Back-off pulling") == 1
 
     @pytest.mark.parametrize(
@@ -284,9 +284,12 @@ class TestSnapshots:
         assert kube.cluster() == ClusterSnapshot((), WorkloadSnapshot("coredns", 2, 0), None)
 
     def test_heartbeats(self, api: Api, kube: Kube) -> None:
-        said = {"metadata": {"name": "lab-a"}, "spec": {"renewTime": "2026-11-27T14:20:00.250000Z"}}
+        fields = {
+            "metadata": {"name": "lab-a"},
+            "spec": {"renewTime": "2026-11-27T14:20:00.250000Z"},
+        }
         silent: dict[str, Any] = {"metadata": {"name": "lab-b"}, "spec": {}}
-        api.lists("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases", said, silent)
+        api.lists("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases", fields, silent)
         assert kube.heartbeats() == {"lab-a": BEGAN + 0.25}
 
     def test_leaders(self, api: Api, kube: Kube) -> None:

@@ -225,8 +225,8 @@ def test_proxy_and_name_are_those_of_the_kubeconfig(monkeypatch: pytest.MonkeyPa
     monkeypatch.setenv("HTTPS_PROXY", "http://other:1")
     monkeypatch.setenv("HTTP_PROXY", "http://other:1")
     assert Credentials(kubeconfig({})).proxy == ""
-    told = {"proxy-url": "http://proxy:3128", "tls-server-name": "kubernetes"}
-    login = Credentials(kubeconfig({}, **told))
+    settings = {"proxy-url": "http://proxy:3128", "tls-server-name": "kubernetes"}
+    login = Credentials(kubeconfig({}, **settings))
     assert (login.proxy, login.server_name) == ("http://proxy:3128", "kubernetes")
 
 

@@ -34,22 +34,24 @@ class Api:
     """An API that tells what a test says."""
 
     def __init__(self) -> None:
-        self.told: list[EventSnapshot] = []
+        self.recorded_events: list[EventSnapshot] = []
         self.there: list[PodSnapshot] = []
-        self.computers = [
+        self.node_snapshots = [
             NodeSnapshot(name, True, "", False, False, (), "", "v1.37.2") for name in NODES
         ]
         self.objects: dict[str, list[dict[str, Any]]] = {}
         self.answers = True
 
-    def refuse(self, said: str, *, subject: str = SHOP, at: float = 100) -> None:
+    def refuse(self, message: str, *, subject: str = SHOP, at: float = 100) -> None:
         """A controller could not create a pod."""
-        self.told.append(EventSnapshot(at, subject, "FailedCreate", f"Error creating: {said}"))
+        self.recorded_events.append(
+            EventSnapshot(at, subject, "FailedCreate", f"Error creating: {message}")
+        )
 
     def events(self, namespace: str) -> tuple[EventSnapshot, ...]:
         if not self.answers:
             raise ApiUnavailable("no response")
-        return tuple(self.told)
+        return tuple(self.recorded_events)
 
     def pods(self, namespace: str | None = None, selector: str = "") -> tuple[PodSnapshot, ...]:
         """The pods that have the labels of a selector."""
@@ -57,7 +59,7 @@ class Api:
         return tuple(pod for pod in self.there if wanted.items() <= pod.labels.items())
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
-        return tuple(self.computers)
+        return tuple(self.node_snapshots)
 
     def items(self, path: str, **query: str) -> list[dict[str, Any]]:
         """The objects that a test has put there."""
@@ -80,7 +82,7 @@ def pod(
 
 
 @pytest.mark.parametrize(
-    ("said", "todo"),
+    ("message", "todo"),
     [
         (QUOTA, "kubectl --namespace shop describe resourcequota few"),
         (
@@ -123,17 +125,17 @@ def pod(
     ],
 )
 def test_a_refusal_that_stays_is_quoted_with_the_command_that_shows_its_cause(
-    api: Api, said: str, todo: str
+    api: Api, message: str, todo: str
 ) -> None:
     api.objects["mutatingwebhookconfigurations"] = [
         {"metadata": {"name": "signing"}, "webhooks": [{"name": "sign.example.com"}]}
     ]
-    api.refuse(said)
+    api.refuse(message)
     found = api.why("shop")
     assert isinstance(found, Hopeless)
     assert (
         found.what
-        == f"the API refuses pods of {SHOP}: {said.removeprefix('Internal error occurred: ')}"
+        == f"the API refuses pods of {SHOP}: {message.removeprefix('Internal error occurred: ')}"
     )
     assert len(found.todo) == 1
     assert found.todo[0].endswith(f": {todo}")
@@ -168,7 +170,9 @@ def test_what_is_over_does_not_count(api: Api) -> None:
     assert api.why("other", since=0) is None, "it is another workload's"
     api.refuse(QUOTA, at=95)
     assert api.why() is not None
-    api.told.append(EventSnapshot(96, SHOP, "SuccessfulCreate", "Created pod: shop-7d4b9-y"))
+    api.recorded_events.append(
+        EventSnapshot(96, SHOP, "SuccessfulCreate", "Created pod: shop-7d4b9-y")
+    )
     assert api.why() is None, "a later attempt succeeded"
 
 
@@ -180,7 +184,7 @@ def test_no_room_on_nodes_that_are_all_there(api: Api) -> None:
             "preemption: none",
         )
     ]
-    api.computers[1] = NodeSnapshot(
+    api.node_snapshots[1] = NodeSnapshot(
         "lab-worker-1",
         True,
         "",
@@ -211,7 +215,7 @@ def test_room_that_may_come(api: Api) -> None:
     assert type(api.why()) is KubedrillError, "a pod that ends makes room"
     api.there.pop()
     assert type(api.why()) is Hopeless
-    del api.computers[1]
+    del api.node_snapshots[1]
     assert type(api.why()) is KubedrillError, "a node is still missing"
 
 
@@ -264,7 +268,7 @@ def test_a_rollout_whose_pods_are_refused_ends_early(api: Api) -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "message",
     [
         QUOTA,
         "failed quota: strict: must specify limits.cpu",
@@ -278,8 +282,8 @@ def test_a_rollout_whose_pods_are_refused_ends_early(api: Api) -> None:
     [(False, "namespaces drill and kubedrill"), (True, "namespace kubedrill")],
 )
 def test_advice_on_our_pods_names_the_namespaces_to_exempt(
-    said: str, is_shared: bool, exempted: str
+    message: str, is_shared: bool, exempted: str
 ) -> None:
-    (hint,) = refusals.suggest_fixes(None, said, "kubedrill", is_shared=is_shared)
+    (hint,) = refusals.suggest_fixes(None, message, "kubedrill", is_shared=is_shared)
     assert f"exempt the {exempted} from" in hint
     assert "delete" not in hint

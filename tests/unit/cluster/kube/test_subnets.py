@@ -1,4 +1,4 @@
-"""Subnets of clusters keep away from what this computer uses."""
+"""Subnets of clusters keep away from what this host uses."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_many_hollow_nodes_keep_their_room() -> None:
     assert settled.pod_subnet != many.pod_subnet
 
 
-def test_a_subnet_that_the_user_chose_is_kept_and_the_consequence_told() -> None:
+def test_a_subnet_that_the_user_chose_is_kept_and_the_consequence_reported() -> None:
     chosen = spec(podSubnet="10.244.0.0/16")
     (change,) = subnets.find_clashes(chosen, networks("10.244.7.0/24"), [])
     assert subnets.apply_replacements(chosen, [change]) == chosen
@@ -95,7 +95,7 @@ POOLS = {
 }
 
 
-def test_nodes_get_addresses_of_the_engines_pool() -> None:
+def test_nodes_get_addresses_of_dockers_pool() -> None:
     pools = subnets.docker_pools(POOLS)
     assert pools == networks("10.200.0.0/16")
     assert subnets.free_subnet(networks("10.200.0.0/24"), [], pools) == IPv4Network("10.200.1.0/24")

@@ -86,18 +86,18 @@ class Heard:
     """A sink that keeps what it was told of pods."""
 
     def __init__(self) -> None:
-        self.told: queue.Queue[str] = queue.Queue()
+        self.updates: queue.Queue[str] = queue.Queue()
 
     def listed(self, kind: str, items: Sequence[Object]) -> None:
         if kind == "pods":
-            self.told.put("all: " + " ".join(item["metadata"]["name"] for item in items))
+            self.updates.put("all: " + " ".join(item["metadata"]["name"] for item in items))
 
     def changed(self, kind: str, what: str, item: Object) -> None:
-        self.told.put(f"{what} {item['metadata']['name']}")
+        self.updates.put(f"{what} {item['metadata']['name']}")
 
     def lost(self, kind: str, why: str) -> None:
         if kind == "pods":
-            self.told.put("lost")
+            self.updates.put("lost")
 
 
 @pytest.fixture
@@ -118,7 +118,7 @@ def heard(api: Api) -> Iterator[Heard]:
     watches.stop()
 
 
-def said(source: queue.Queue[str], count: int) -> list[str]:
+def take_updates(source: queue.Queue[str], count: int) -> list[str]:
     return [source.get(timeout=10) for _ in range(count)]
 
 
@@ -133,28 +133,28 @@ def test_a_watch_goes_on_where_its_stream_broke(api: Api, heard: Heard) -> None:
         ]
     )
     api.streams.put([{"type": "DELETED", "object": pod("a", 16)}])
-    assert said(heard.told, 3) == ["all: a", "ADDED b", "DELETED a"]
-    assert said(api.asked, 4) == ["list", "watch from 10", "watch from 15", "watch from 16"]
+    assert take_updates(heard.updates, 3) == ["all: a", "ADDED b", "DELETED a"]
+    assert take_updates(api.asked, 4) == ["list", "watch from 10", "watch from 15", "watch from 16"]
 
 
 def test_where_the_api_has_forgotten_the_version_it_lists_anew(api: Api, heard: Heard) -> None:
     api.streams.put(
         [{"type": "ERROR", "object": {"kind": "Status", "code": 410, "message": "too old"}}]
     )
-    assert said(heard.told, 2) == ["all: a", "all: a"]
-    assert said(api.asked, 4) == ["list", "watch from 10", "list", "watch from 10"]
+    assert take_updates(heard.updates, 2) == ["all: a", "all: a"]
+    assert take_updates(api.asked, 4) == ["list", "watch from 10", "list", "watch from 10"]
 
 
-def test_a_watch_that_is_refused_is_told_and_tried_again(api: Api, heard: Heard) -> None:
+def test_a_watch_that_is_refused_is_reported_and_tried_again(api: Api, heard: Heard) -> None:
     api.streams.put(
         [{"type": "ERROR", "object": {"kind": "Status", "code": 500, "message": "etcd is gone"}}]
     )
-    assert said(heard.told, 2) == ["all: a", "lost"]
-    assert said(api.asked, 3) == ["list", "watch from 10", "watch from 10"]
+    assert take_updates(heard.updates, 2) == ["all: a", "lost"]
+    assert take_updates(api.asked, 3) == ["list", "watch from 10", "watch from 10"]
 
 
-@pytest.mark.parametrize(("status", "told"), [(403, "lost"), (503, "lost"), (410, "all: a")])
-def test_a_status_is_told_or_what_it_says_is_done(api: Api, status: int, told: str) -> None:
+@pytest.mark.parametrize(("status", "expected"), [(403, "lost"), (503, "lost"), (410, "all: a")])
+def test_a_status_is_reported_or_what_it_says_is_done(api: Api, status: int, expected: str) -> None:
     """403: an API server that starts does not know yet who may do what. 410:
     the version is forgotten.
     """
@@ -162,30 +162,30 @@ def test_a_status_is_told_or_what_it_says_is_done(api: Api, status: int, told: s
     sink = Heard()
     watches = Watches(api.kubeconfig, sink, pause=0.01)
     watches.start()
-    assert said(sink.told, 2) == ["all: a", told]
-    assert said(api.asked, 2 if told == "lost" else 3)[-1] == "watch from 10"
+    assert take_updates(sink.updates, 2) == ["all: a", expected]
+    assert take_updates(api.asked, 2 if expected == "lost" else 3)[-1] == "watch from 10"
     api.streams.put([])
     watches.stop()
 
 
-def test_a_broken_handshake_is_told_and_tried_again(api: Api) -> None:
+def test_a_broken_handshake_is_reported_and_tried_again(api: Api) -> None:
     """So an API server answers that starts, or a port that somebody else has meanwhile."""
     sink = Heard()
     watches = Watches(api.kubeconfig.replace("http:", "https:"), sink, pause=0.01)
     watches.start()
-    assert said(sink.told, 3) == ["lost"] * 3
+    assert take_updates(sink.updates, 3) == ["lost"] * 3
     watches.stop()
 
 
 def test_silent_streams_end_and_all_begins_anew_on_reconnect(api: Api) -> None:
     watches = Watches(api.kubeconfig, Heard(), pause=0.01)
     watches.start()
-    assert said(api.asked, 2) == ["list", "watch from 10"]
+    assert take_updates(api.asked, 2) == ["list", "watch from 10"]
     before = threading.active_count()
     watches.reconnect()
     # Not from the version seen last: to a store that a checkpoint has put back that one is in the
     # future.
-    assert said(api.asked, 2) == ["list", "watch from 10"]
+    assert take_updates(api.asked, 2) == ["list", "watch from 10"]
     assert threading.active_count() <= before + 8
     watches.stop()
     assert [

@@ -88,10 +88,10 @@ class TestEarly:
         assert ("asked", init_phases.MARKER_ROLE) not in run.provider.events
 
     @pytest.mark.parametrize(
-        ("status", "told"), [(init_phases.UNSUPPORTED_STATUS, False), (1, True)]
+        ("status", "is_reported"), [(init_phases.UNSUPPORTED_STATUS, False), (1, True)]
     )
     def test_roles_that_could_not_be_made_are_left_to_the_api_server(
-        self, run: Run, capsys: pytest.CaptureFixture[str], status: int, told: bool
+        self, run: Run, capsys: pytest.CaptureFixture[str], status: int, is_reported: bool
     ) -> None:
         run.kubernetes.answers = lambda _node, call: (
             Result(status, "2 403\n", "")
@@ -100,7 +100,7 @@ class TestEarly:
         )
         run.up(spec_of())
         assert run.ran(" ".join(init_phases.START_CONTROLLERS)) == ["lab-control-plane-1"]
-        assert ("a second later (2 403)" in capsys.readouterr().out) is told
+        assert ("a second later (2 403)" in capsys.readouterr().out) is is_reported
 
     @pytest.mark.parametrize(
         "settings",
@@ -183,7 +183,7 @@ class TestEarly:
                 well.set()
                 until(
                     lambda: run.ran(" ".join(join_phases.RELEASE_KUBELET)),
-                    lambda told: (len(told) == 2, str(told)),
+                    lambda message: (len(message) == 2, str(message)),
                     within=SOON,
                     every=0.005,
                     what="words",
@@ -251,7 +251,7 @@ class TestEarly:
         )
 
     def test_what_the_parts_of_init_printed_is_written_at_once(self, run: Run) -> None:
-        """Each write costs the engine a process, while the node has no processor to spare."""
+        """Each write costs Docker a process, while the node has no processor to spare."""
         run.up(spec_of(1, 0))
         written = [event[2] for event in run.provider.events if event[0] == "write"]
         logs = [path for path in written if "kubeadm-init" in path and path.endswith(".log")]

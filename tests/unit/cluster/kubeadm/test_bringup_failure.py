@@ -80,20 +80,20 @@ class TestFailure:
         run.kubernetes.answers = fail(name, command, "\n".join(lines))
         if case == "flannel":
             run.kubernetes.flannel.set()  # so that init ends
-        told = run.fails(spec_of(3, 2))
-        assert f"step '{step}' failed" in told
-        assert f"a command failed on {name} (exit status 1)" in told
-        assert command in told
-        assert "line 39" in told
-        assert "line 2\n" not in told, "the end of the output, not all of it"
+        error = run.fails(spec_of(3, 2))
+        assert f"step '{step}' failed" in error
+        assert f"a command failed on {name} (exit status 1)" in error
+        assert command in error
+        assert "line 39" in error
+        assert "line 2\n" not in error, "the end of the output, not all of it"
 
     def test_what_kubeadm_printed_is_kept_in_the_node(self, run: Run) -> None:
         run.kubernetes.answers = fail(
             "lab-worker-1", "kubeadm join", f"first line\n{KEYS.token}\nlast line"
         )
-        told = run.fails(spec_of(1, 1))
+        error = run.fails(spec_of(1, 1))
         log = "/var/log/kubedrill/kubeadm-join.log"
-        assert log in told
+        assert log in error
         assert run.node("lab-worker-1").text(log) == "first line\n<secret>\nlast line"
         assert JOINED_MARKER_FILE not in run.node("lab-worker-1").disk
 
@@ -135,15 +135,15 @@ class TestFailure:
         assert run.ran(shlex.join(join_phases.ETCD_PHASE)) == ["lab-control-plane-2"]
         ended()
 
-    def test_an_api_that_never_answers_is_told_with_where_to_look(self, run: Run) -> None:
+    def test_an_api_that_never_answers_is_reported_with_where_to_look(self, run: Run) -> None:
         def readyz(*_without: str) -> str:
             run.clock.skip(100)
             raise client.ApiUnavailable("connection refused")
 
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
-        told = run.fails(spec_of())
-        assert "connection refused" in told
-        assert "lab-control-plane-1/pods/kube-system_kube-apiserver-*" in told
+        error = run.fails(spec_of())
+        assert "connection refused" in error
+        assert "lab-control-plane-1/pods/kube-system_kube-apiserver-*" in error
         assert "/var/log/kubedrill/kubeadm-init-begin.log" in run.node("lab-control-plane-1").disk
         ended()
 
@@ -166,9 +166,9 @@ class TestFailure:
 
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
         run.kubernetes.answers = answer
-        told = run.fails(spec_of())
-        assert "Error: unknown flag: --no" in told
-        assert ("ends again and again" in told) == endless
+        error = run.fails(spec_of())
+        assert "Error: unknown flag: --no" in error
+        assert ("ends again and again" in error) == endless
         ended()
 
     def test_those_of_a_cluster_that_is_there_may_have_ended_often(self, run: Run) -> None:
@@ -202,7 +202,7 @@ class TestFailure:
             ("controllers", "kube-controller-manager"),
         ],
     )
-    def test_what_never_comes_is_told_with_where_to_look(
+    def test_what_never_comes_is_reported_with_where_to_look(
         self, run: Run, missing: str, where: str
     ) -> None:
         def answer(_: FakeNode, call: Call) -> None:
@@ -218,7 +218,9 @@ class TestFailure:
         assert f"lab-control-plane-1/pods/kube-system_{where}-*" in run.fails(spec_of(1, 0))
         ended()
 
-    def test_a_first_part_that_fails_is_told_though_the_api_is_waited_for(self, run: Run) -> None:
+    def test_a_first_part_that_fails_is_reported_though_the_api_is_waited_for(
+        self, run: Run
+    ) -> None:
         run.kubernetes.answers = fail(
             "lab-control-plane-1", shlex.join(init_phases.START_ETCD_AND_API), "init broke"
         )
@@ -241,11 +243,11 @@ class TestFailure:
         assert "init broke" in run.fails(spec_of(1, 1))
         ended()
 
-    def test_the_first_failure_is_told_not_the_waits_that_it_ended(self, run: Run) -> None:
+    def test_the_first_failure_is_reported_not_the_waits_that_it_ended(self, run: Run) -> None:
         run.kubernetes.answers = fail("lab-control-plane-1", "kubeadm init", "the cause")
-        told = run.fails(spec_of(3, 3))
-        assert "the cause" in told
-        assert "given up" not in told
+        error = run.fails(spec_of(3, 3))
+        assert "the cause" in error
+        assert "given up" not in error
 
     def test_a_node_that_cannot_be_made(self, run: Run) -> None:
         def refuse(spec: NodeSpec) -> None:
@@ -253,9 +255,9 @@ class TestFailure:
                 raise KubedrillError("no disk left")
 
         run.provider.before_create = refuse
-        told = run.fails(spec_of())
-        assert "step 'lab-worker-2: started' failed" in told
-        assert "no disk left" in told
+        error = run.fails(spec_of())
+        assert "step 'lab-worker-2: started' failed" in error
+        assert "no disk left" in error
 
     def test_no_node_is_made_after_it_has_failed(self, run: Run) -> None:
         """Whoever removes the nodes of a failed run must find them all:
@@ -290,9 +292,9 @@ class TestFailure:
             )
 
         run.kubernetes.answers = answer
-        told = run.fails(spec_of(1, 1))
-        assert "not registered yet: lab-worker-1" in told
-        assert "all nodes Ready" in told
+        error = run.fails(spec_of(1, 1))
+        assert "not registered yet: lab-worker-1" in error
+        assert "all nodes Ready" in error
 
     def test_a_run_that_failed_can_be_finished(self, run: Run) -> None:
         run.kubernetes.answers = fail("lab-worker-2", "kubeadm join")
@@ -348,10 +350,10 @@ class TestSecrets:
         run.kubernetes.answers = fail(
             "lab-control-plane-1", command, f"it said {' '.join(SECRETS)}"
         )
-        told = run.fails(spec)
-        assert command in told
+        error = run.fails(spec)
+        assert command in error
         for secret in SECRETS:
-            assert secret not in told
+            assert secret not in error
 
     def test_nor_does_a_command_that_ran_out_of_time(self, run: Run) -> None:
         def answer(node: FakeNode, call: Call) -> Result | None:
@@ -362,10 +364,10 @@ class TestSecrets:
             return None
 
         run.kubernetes.answers = answer
-        told = run.fails(spec_of())
-        assert "timed out" in told
+        error = run.fails(spec_of())
+        assert "timed out" in error
         for secret in SECRETS:
-            assert secret not in told
+            assert secret not in error
 
 
 def ended() -> None:

@@ -113,7 +113,7 @@ class TestNodes:
             f"/var/log/kubedrill/kubeadm-init{part}.log" in leader.disk for part in ("-begin", "")
         )
 
-    def test_containerd_pulls_through_the_proxy_of_this_computer(
+    def test_containerd_pulls_through_the_proxy_of_this_host(
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         for name, value in {
@@ -141,7 +141,7 @@ class TestNodes:
         ("proxy", "provider"),
         [("", "docker"), ("http://127.0.0.1:3128", "docker"), ("http://proxy:3128", "kubernetes")],
     )
-    def test_nodes_that_cannot_reach_the_proxy_are_not_told(
+    def test_nodes_that_cannot_reach_the_proxy_do_not_get_it(
         self, monkeypatch: pytest.MonkeyPatch, proxy: str, provider: str
     ) -> None:
         monkeypatch.setenv("https_proxy", proxy)
@@ -281,7 +281,7 @@ def test_without_workers_coredns_waits_for_all_control_planes(run: Run) -> None:
         assert run.at("ran", node, "kubeadm join") < installed_at
 
 
-def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(run: Run) -> None:
+def test_where_coredns_does_not_come_it_is_reported_what_else_is_missing(run: Run) -> None:
     run.seconds_per_look = 100
 
     def answer(node: FakeNode, call: Call) -> Result | None:
@@ -290,9 +290,9 @@ def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(run: Run) -
         return Result(0, "", "") if node.name == "lab-worker-1" and "join" in call.argv else None
 
     run.kubernetes.answers = answer
-    told = run.fails(spec_of(1, 1))
-    assert "not registered yet: lab-worker-1" in told
-    assert "CoreDNS does not exist yet" in told
+    error = run.fails(spec_of(1, 1))
+    assert "not registered yet: lab-worker-1" in error
+    assert "CoreDNS does not exist yet" in error
 
 
 @pytest.mark.parametrize(("control_planes", "workers"), [(1, 2), (1, 0)])

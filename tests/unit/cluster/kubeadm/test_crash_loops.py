@@ -37,7 +37,7 @@ def test_the_most_often_first_and_why() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "why"),
+    ("log_line", "why"),
     [
         (
             "flag provided but not defined: -nosuch\nUsage:\n\n  etcd [flags]",
@@ -54,8 +54,8 @@ def test_the_most_often_first_and_why() -> None:
         ("F1130 21:10:05.1 1 main.go:5] no\ngoroutine 1", "F1130 21:10:05.1 1 main.go:5] no"),
     ],
 )
-def test_the_line_that_says_why(said: str, why: str) -> None:
-    assert crash_loops.parse(f"# it 1\n{said}\n")[0].words == (why,)
+def test_the_line_that_says_why(log_line: str, why: str) -> None:
+    assert crash_loops.parse(f"# it 1\n{log_line}\n")[0].words == (why,)
 
 
 def test_where_none_does_the_last_ones() -> None:
@@ -63,7 +63,7 @@ def test_where_none_does_the_last_ones() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "# kubelet \n", "# kubelet 0\nI1130\n", "no such command\n"])
-def test_where_all_is_well_or_nothing_is_told(text: str) -> None:
+def test_where_all_is_well_or_nothing_is_reported(text: str) -> None:
     assert crash_loops.parse(text) == []
 
 
@@ -100,8 +100,8 @@ def test_what_a_node_is_asked(tmp_path: Path) -> None:
         (folder / f"{number}.log").write_text(f"2026-11-30T21:12:05.2Z stderr F Error: {word}\n")
     script = crash_loops.PRINT_RESTARTS_AND_LOGS[2].replace("/var/log/pods", str(tmp_path))
     fakes = "systemctl() { echo 4; }; journalctl() { echo Started kubelet; echo panic: no; };"
-    told = shell.run(["bash", "-c", f"{fakes} {script}"]).stdout
-    assert crash_loops.parse(told) == [
+    output = shell.run(["bash", "-c", f"{fakes} {script}"]).stdout
+    assert crash_loops.parse(output) == [
         Crash("etcd", 10, ("Error: last",)),
         Crash("kubelet", 4, ("panic: no",)),
     ]

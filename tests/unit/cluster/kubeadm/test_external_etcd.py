@@ -1,4 +1,4 @@
-"""etcd on computers of its own: how it comes up, what knows it, and who is asked for it."""
+"""etcd on hosts of its own: how it comes up, what knows it, and who is asked for it."""
 
 from __future__ import annotations
 
@@ -202,10 +202,10 @@ class TestBringUp:
 
 
 class TestReplace:
-    """A computer of etcd is lost; the other two are a majority."""
+    """A host of etcd is lost; the other two are a majority."""
 
     def members(self, world: World, lost: str) -> external_etcd.Members:
-        """The members, with a new computer in place of a lost one."""
+        """The members, with a new host in place of a lost one."""
         world.up(spec_of())
         old = world.provider.node(lost)
         old.remove()
@@ -255,7 +255,7 @@ class TestReplace:
         assert JOINED_MARKER_FILE in node.disk
 
     def test_without_the_ca_s_key_nothing_changes(self, world: World) -> None:
-        """As older versions left it: only the first computer had the key."""
+        """As older versions left it: only the first host had the key."""
         members = self.members(world, MEMBERS[0])
         for name in MEMBERS[1:]:
             world.provider.node(name).disk.pop(external_etcd.CA_KEY)
@@ -311,7 +311,7 @@ class TestRoles:
         )
         assert targets.etcd_leader(cluster_of(world)).node == MEMBERS[1]  # type: ignore[arg-type]
 
-    def test_faults_are_mended_on_them_and_end_api_servers_elsewhere(self, world: World) -> None:
+    def test_faults_are_fixed_on_them_and_end_api_servers_elsewhere(self, world: World) -> None:
         world.up(spec_of())
         there_are = cluster_of(world)
         one, two, three = MEMBERS
@@ -348,7 +348,7 @@ class TestGone:
         world.provider.change("lab", {"spec": spec.to_json(), "api-port": "1"})
         return spec
 
-    def test_a_lost_computer_of_it_is_replaced(self, world: World) -> None:
+    def test_a_lost_node_of_it_is_replaced(self, world: World) -> None:
         spec = self.up(world)
         world.provider.node(MEMBERS[2]).remove()
         world.healthy.remove(MEMBERS[2])
@@ -361,7 +361,7 @@ class TestGone:
             "member remove" in event[2] for event in world.provider.events if event[0] == "run"
         )
 
-    def test_two_lost_computers_are_too_many(self, world: World) -> None:
+    def test_two_lost_nodes_are_too_many(self, world: World) -> None:
         spec = self.up(world)
         for name in MEMBERS[1:]:
             world.provider.node(name).remove()

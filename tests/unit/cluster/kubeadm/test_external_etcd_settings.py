@@ -1,4 +1,4 @@
-"""What kubeadm and the engine are told of an external etcd."""
+"""What kubeadm and Docker are told of an external etcd."""
 
 from __future__ import annotations
 

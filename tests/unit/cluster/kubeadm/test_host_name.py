@@ -58,9 +58,9 @@ def test_a_refused_change_does_not_fail_up(run: Run, capsys: pytest.CaptureFixtu
 
     run.kubernetes.before_request["replace_config_map"] = refuse
     run.up(spec_of())
-    said = "".join(capsys.readouterr())
-    assert f"could not add {HOST_DNS_NAME} to CoreDNS" in said
-    assert "denied by a policy" in said
+    output = "".join(capsys.readouterr())
+    assert f"could not add {HOST_DNS_NAME} to CoreDNS" in output
+    assert "denied by a policy" in output
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_corefiles_that_stay_as_they_are(corefile: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("away", "said", "expected"),
+    ("away", "output", "expected"),
     [
         (True, "192.168.65.254  STREAM host.docker.internal\n", "192.168.65.254"),
         (True, "", "172.28.0.1"),
@@ -86,11 +86,11 @@ def test_corefiles_that_stay_as_they_are(corefile: str) -> None:
     ],
 )
 def test_with_docker_desktop_the_gateway_is_not_the_host(
-    away: bool, said: str, expected: str
+    away: bool, output: str, expected: str
 ) -> None:
     class Resolving:
         def run(self, *_: object, **__: Any) -> Result:
-            return Result(0 if said else 2, said, "")
+            return Result(0 if output else 2, output, "")
 
     assert (
         host_name.find_address(cast(Node, Resolving()), "172.28.0.1", is_docker_remote=away)

@@ -183,7 +183,7 @@ def test_certificates_are_uploaded_where_they_are_asked_for(asked: bool) -> None
 @pytest.mark.parametrize(
     "phase", ["upload-config", "addon/coredns", "bootstrap-token", "mark-control-plane", ""]
 )
-def test_a_part_that_fails_is_told(tmp_path: Path, phase: str) -> None:
+def test_a_part_that_fails_is_reported(tmp_path: Path, phase: str) -> None:
     """With a kubeadm that only says what it would do."""
     scripts = paths.repository() / "images/files/usr/local/sbin"
     command = init_phases.api_phases(has_further_control_planes=True, dns=True)

@@ -21,21 +21,21 @@ from kubedrill.system.wait import until
 WITH_A_FILE = {"extraArgs": {"apiserver": {"anonymous-auth": "false"}}}
 
 
-def begin(spec: ClusterSpec, said: list[str]) -> Any:
+def begin(spec: ClusterSpec, messages: list[str]) -> Any:
     def wait(*arguments: Any, **limits: Any) -> Any:
         return until(*arguments, **limits | {"within": 0.5, "every": 0.001})
 
-    console = SimpleNamespace(say=said.append)
+    console = SimpleNamespace(say=messages.append)
     return SimpleNamespace(
         spec=spec.with_version("v1.34.3"), console=console, stretch_timeout=float, wait=wait
     )
 
 
 def validate(tmp_path: Path, result: Result) -> list[str]:
-    file, said = tmp_path / "mine.yaml", []
+    file, messages = tmp_path / "mine.yaml", []
     file.write_text("extraArgs:\n  kubeProxy:\n    iptables: '{minsync: 1s}'")
-    user_settings.validate(begin(load(file, {}), said), Mock(**{"run.return_value": result}))
-    return said
+    user_settings.validate(begin(load(file, {}), messages), Mock(**{"run.return_value": result}))
+    return messages
 
 
 def test_an_unknown_field_is_refused_with_its_line(tmp_path: Path) -> None:

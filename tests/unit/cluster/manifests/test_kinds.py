@@ -28,7 +28,7 @@ def test_a_kind_is_built_in_by_its_group(api_version: str, kind: str, is_built_i
     assert schemas.is_built_in({"apiVersion": api_version, "kind": kind}) is is_built_in
 
 
-def test_a_wrong_version_is_told_the_right_ones_with_the_stable_one_first() -> None:
+def test_a_wrong_version_is_shown_the_right_ones_with_the_stable_one_first() -> None:
     ((field, why),) = schemas.check_object({"apiVersion": "v1", "kind": "IPAddress"})
     served = "networking.k8s.io/v1 or networking.k8s.io/v1beta1"
     assert (field, why) == (("apiVersion",), f"its apiVersion must be {served}, not v1")

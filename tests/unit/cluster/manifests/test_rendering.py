@@ -62,7 +62,7 @@ def test_helm_gets_the_values_the_namespace_and_the_kinds_of_the_cluster(tmp_pat
         ("-chart", [], "Error: no such value"),
     ],
 )
-def test_what_cannot_be_rendered_is_told(chart: str, values: list[str], words: str) -> None:
+def test_what_cannot_be_rendered_is_reported(chart: str, values: list[str], words: str) -> None:
     Path("broken").touch()
     with pytest.raises(InvalidSpec, match=words):
         objects.read([], "", charts.build_from_flags(chart, values))

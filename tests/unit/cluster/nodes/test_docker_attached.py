@@ -38,16 +38,16 @@ def cat(there: socket.socket) -> None:
         there.sendall(frame(1, piece))
 
 
-class Engine:
-    """The engine's socket.
+class FakeDaemon:
+    """Docker's socket.
 
-    Each command is a function of the test; the engine's own are only noted.
+    Each command is a function of the test; Docker's own are only noted.
     """
 
     def __init__(self, folder: Path, command: Command, status: int | None) -> None:
         self.path, self._command, self._status = folder / "engine", command, status
         self.made: list[dict[str, object]] = []
-        self.told = threading.Event()
+        self.signalled = threading.Event()
         self._server = socket.socket(socket.AF_UNIX)
         self._server.bind(str(self.path))
         self._server.listen()
@@ -79,7 +79,7 @@ class Engine:
                 case ["containers", "node", "exec"]:
                     self.made.append(asked)
                     if len(self.made) == 2:  # it sends a signal to the first one
-                        self.told.set()
+                        self.signalled.set()
                     client.sendall(b'HTTP/1.0 201 Created\r\n\r\n{"Id": "%d"}' % len(self.made))
                 case ["containers", *_]:
                     client.sendall(b'HTTP/1.0 409 Conflict\r\n\r\n{"message": "it is paused"}')
@@ -96,11 +96,13 @@ class Engine:
 
 
 @pytest.fixture
-def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., Engine]]:
-    made: list[Engine] = []
+def start_daemon(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Callable[..., FakeDaemon]]:
+    made: list[FakeDaemon] = []
 
-    def make(command: Command, status: int | None = 0) -> Engine:
-        made.append(Engine(tmp_path, command, status))
+    def make(command: Command, status: int | None = 0) -> FakeDaemon:
+        made.append(FakeDaemon(tmp_path, command, status))
         monkeypatch.setenv("DOCKER_HOST", f"unix://{made[-1].path}")
         return made[-1]
 
@@ -118,19 +120,19 @@ def source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
-def run(engine: Engine, container: str = "node") -> int:
-    assert docker_socket.local_socket() == engine.path
+def run(daemon: FakeDaemon, container: str = "node") -> int:
+    assert docker_socket.local_socket() == daemon.path
     return attached.run(Docker(), container, ["cat"], {"HOME": "/root"}, terminal=False)
 
 
 def test_bytes_and_status_pass_unchanged(
-    engine: Callable[..., Engine], source: None, capfdbinary: pytest.CaptureFixture[bytes]
+    start_daemon: Callable[..., FakeDaemon], source: None, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
     def command(there: socket.socket) -> None:
         cat(there)
         there.sendall(frame(2, b"an error\xff"))
 
-    there = engine(command, 7)
+    there = start_daemon(command, 7)
     assert run(there) == 7
     assert capfdbinary.readouterr() == (BYTES, b"an error\xff")
     (made,) = there.made
@@ -138,19 +140,19 @@ def test_bytes_and_status_pass_unchanged(
 
 
 def test_a_command_that_was_killed_with_its_container(
-    engine: Callable[..., Engine], source: None
+    start_daemon: Callable[..., FakeDaemon], source: None
 ) -> None:
-    assert run(engine(lambda _: None, None)) == 137
+    assert run(start_daemon(lambda _: None, None)) == 137
 
 
-def test_an_engine_that_refuses(engine: Callable[..., Engine], source: None) -> None:
+def test_a_docker_that_refuses(start_daemon: Callable[..., FakeDaemon], source: None) -> None:
     with pytest.raises(KubedrillError) as caught:
-        run(engine(cat), "paused")
+        run(start_daemon(cat), "paused")
     assert caught.value.evidence == ("it is paused",)
 
 
 def test_a_reader_that_has_enough_ends_the_command_quietly(
-    engine: Callable[..., Engine], source: None, monkeypatch: pytest.MonkeyPatch
+    start_daemon: Callable[..., FakeDaemon], source: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As in `kubedrill exec worker-1 yes | head -1`."""
 
@@ -160,7 +162,7 @@ def test_a_reader_that_has_enough_ends_the_command_quietly(
 
     ours, theirs = os.pipe()
     os.close(ours)
-    there = engine(yes)
+    there = start_daemon(yes)
     with open(theirs, "w") as closed:  # noqa: PTH123
         monkeypatch.setattr(sys, "stdout", closed)
         assert run(there) == 128 + signal.SIGPIPE
@@ -171,7 +173,7 @@ def test_a_reader_that_has_enough_ends_the_command_quietly(
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_a_signal_reaches_the_command_which_ends_as_it_likes(
-    engine: Callable[..., Engine], source: None, number: signal.Signals
+    start_daemon: Callable[..., FakeDaemon], source: None, number: signal.Signals
 ) -> None:
     before = signal.getsignal(number)
 
@@ -184,9 +186,9 @@ def test_a_signal_reaches_the_command_which_ends_as_it_likes(
             what="",
         )
         signal.pthread_kill(threading.main_thread().ident or 0, number)
-        there.told.wait(10)
+        there.signalled.wait(10)
 
-    there = engine(command, 5)
+    there = start_daemon(command, 5)
     assert run(there) == 5
     assert there.made[1]["Cmd"][-1] == number.name.removeprefix("SIG")  # type: ignore[index]
     assert signal.getsignal(number) == before

@@ -26,8 +26,8 @@ class Killed(BaseException):
     """Whoever was at work is gone."""
 
 
-class FakeEngine:
-    """An engine in memory, whose work ends for good at a change (its number,
+class FakeDocker:
+    """A Docker daemon in memory, whose work ends for good at a change (its number,
     counted from 1) where it is told so.
     """
 
@@ -125,33 +125,33 @@ def _has(labels: Mapping[str, str], label: str) -> bool:
     return not label or (labels.get(key) == value if value else key in labels)
 
 
-def kept() -> tuple[FakeEngine, DockerCheckpoints]:
-    """An engine with a cluster that has a checkpoint, and is larger since."""
-    engine = FakeEngine()
+def kept() -> tuple[FakeDocker, DockerCheckpoints]:
+    """A Docker daemon with a cluster that has a checkpoint, and is larger since."""
+    docker = FakeDocker()
     for number, name in enumerate((*NODES, "lab-worker-2")):
         if name not in NODES:
-            made = DockerCheckpoints(cast(Docker, engine), frozenset())
+            made = DockerCheckpoints(cast(Docker, docker), frozenset())
             made.save("lab", "clean")
-            docker_metadata.change(cast(Docker, engine), "lab", {**BEFORE, "spec": "three nodes"})
+            docker_metadata.change(cast(Docker, docker), "lab", {**BEFORE, "spec": "three nodes"})
         labels = {CLUSTER: "lab", ROLE: "worker", ADDRESS: f"172.28.0.{number}"}
-        engine.create_volume(disk(name), {CLUSTER: "lab"})
-        engine.create_container(name, "an image", labels=labels)
-    engine.changes = 0
-    return engine, made
+        docker.create_volume(disk(name), {CLUSTER: "lab"})
+        docker.create_container(name, "an image", labels=labels)
+    docker.changes = 0
+    return docker, made
 
 
-def metadata(engine: FakeEngine) -> dict[str, str]:
+def metadata(docker: FakeDocker) -> dict[str, str]:
     """What is kept with the cluster."""
-    found = docker_metadata.read(cast(Docker, engine), "lab")
+    found = docker_metadata.read(cast(Docker, docker), "lab")
     assert found is not None
     return dict(found.metadata)
 
 
 def test_it_brings_back_nodes_and_what_was_kept() -> None:
-    engine, checkpoints = kept()
+    docker, checkpoints = kept()
     checkpoints.put_back("lab", "clean")
-    assert sorted(engine.there) == sorted(NODES)
-    assert metadata(engine) == BEFORE
+    assert sorted(docker.there) == sorted(NODES)
+    assert metadata(docker) == BEFORE
 
 
 def test_cut_off_anywhere_it_is_known_and_done_again() -> None:
@@ -159,58 +159,58 @@ def test_cut_off_anywhere_it_is_known_and_done_again() -> None:
     checkpoints.put_back("lab", "clean")
     known = 0
     for number in range(1, whole.changes + 1):
-        engine, checkpoints = kept()
-        before = dict(engine.there)
-        engine.ends_at = number
+        docker, checkpoints = kept()
+        before = dict(docker.there)
+        docker.ends_at = number
         with pytest.raises(Killed):
             checkpoints.put_back("lab", "clean")
-        engine.ends_at = 0
-        half = metadata(engine)
+        docker.ends_at = 0
+        half = metadata(docker)
         if half.get(RESTORING) == "clean":
             known += 1
             assert half["spec"] == "three nodes"
         else:
             # Nothing has happened yet, or all of it.
-            assert engine.there == before or (
-                sorted(engine.there) == sorted(NODES) and half == BEFORE
+            assert docker.there == before or (
+                sorted(docker.there) == sorted(NODES) and half == BEFORE
             ), number
         checkpoints.put_back("lab", "clean")
-        assert (engine.there, metadata(engine)) == (whole.there, BEFORE), number
-        assert len(engine.disks) == len(whole.disks)
+        assert (docker.there, metadata(docker)) == (whole.there, BEFORE), number
+        assert len(docker.disks) == len(whole.disks)
     assert known > 5, "most moments are in between"
 
 
 @pytest.mark.parametrize("part", ["image", "volume"])
 def test_one_that_was_pruned_leaves_the_nodes_alone(part: str) -> None:
-    engine, checkpoints = kept()
+    docker, checkpoints = kept()
     if part == "image":
-        engine.tags.pop()
+        docker.tags.pop()
     else:
-        del engine.disks["kubedrill-checkpoint-lab.clean.worker-1"]
+        del docker.disks["kubedrill-checkpoint-lab.clean.worker-1"]
     with pytest.raises(KubedrillError, match=f"no {part} kubedrill"):
         checkpoints.put_back("lab", "clean")
-    assert engine.changes == 0
+    assert docker.changes == 0
 
 
 def test_the_checkpoint_of_an_unfinished_restore_is_not_removed() -> None:
-    engine, checkpoints = kept()
-    docker_metadata.change(cast(Docker, engine), "lab", {**BEFORE, RESTORING: "clean"})
+    docker, checkpoints = kept()
+    docker_metadata.change(cast(Docker, docker), "lab", {**BEFORE, RESTORING: "clean"})
     with pytest.raises(KubedrillError, match="kubedrill restore clean"):
         checkpoints.forget("lab", "clean")
     assert [one.name for one in checkpoints.saved("lab")] == ["clean"]
 
 
 def test_one_that_is_refused_leaves_no_mark() -> None:
-    engine, checkpoints = kept()
+    docker, checkpoints = kept()
     name = next(
-        name for name, labels in engine.disks.items() if "kubedrill.checkpoint.index" in labels
+        name for name, labels in docker.disks.items() if "kubedrill.checkpoint.index" in labels
     )
-    labels = engine.disks[name]
+    labels = docker.disks[name]
     index = labels["kubedrill.checkpoint.index"].replace(
         f"{disk(NODES[0])}:/var", "a-store-that-is-gone:/store"
     )
-    engine.disks[name] = {**labels, "kubedrill.checkpoint.index": index}
+    docker.disks[name] = {**labels, "kubedrill.checkpoint.index": index}
     with pytest.raises(KubedrillError, match="no volume a-store-that-is-gone"):
         checkpoints.put_back("lab", "clean")
-    assert metadata(engine)["spec"] == "three nodes"
-    assert RESTORING not in metadata(engine)
+    assert metadata(docker)["spec"] == "three nodes"
+    assert RESTORING not in metadata(docker)

@@ -8,7 +8,7 @@ from kubedrill.cluster.host.docker.capabilities import NAMES
 from kubedrill.cluster.nodes.docker import isolation
 
 
-def test_where_the_engine_lacks_nothing() -> None:
+def test_where_docker_lacks_nothing() -> None:
     assert isolation.node_privileges(frozenset()) == {
         "cgroupns": "private",
         "userns_mode": "host",
@@ -50,7 +50,7 @@ def test_no_call_changes_the_next() -> None:
         ({"DefaultRuntime": "crun", "Runtimes": {"crun": {}}}, None),
     ],
 )
-def test_defaults_of_the_engine_that_do_not_suit_nodes(
+def test_defaults_of_docker_that_do_not_suit_nodes(
     info: dict[str, object], runtime: str | None
 ) -> None:
     """Containers whose log driver is 'none' cannot tell how a build ended."""

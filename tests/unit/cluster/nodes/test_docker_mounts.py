@@ -22,7 +22,7 @@ from kubedrill.system.errors import InvalidSpec, KubedrillError
 
 
 @pytest.fixture
-def engine(tmp_path: Path) -> Mock:
+def docker(tmp_path: Path) -> Mock:
     (tmp_path / "project" / "src").mkdir(parents=True)
     (tmp_path / "a:b").mkdir()
     (tmp_path / "file").touch()
@@ -34,16 +34,16 @@ def engine(tmp_path: Path) -> Mock:
     return made
 
 
-def check(engine: Mock, *pairs: tuple[Path, str]) -> None:
+def check(docker: Mock, *pairs: tuple[Path, str]) -> None:
     listed = [{"hostPath": str(host), "nodePath": node} for host, node in pairs]
-    providers = AllProviders(DockerProvider(engine, frozenset()), Mock())
+    providers = AllProviders(DockerProvider(docker, frozenset()), Mock())
     providers.check_for(spec_loader.load(None, {"nodes": {"worker": {"mounts": listed}}}))
 
 
 @pytest.mark.parametrize("typed", ["porject/src", "project/srcs", "Project/src"])
-def test_a_misspelt_path(engine: Mock, tmp_path: Path, typed: str) -> None:
+def test_a_misspelt_path(docker: Mock, tmp_path: Path, typed: str) -> None:
     with pytest.raises(InvalidSpec, match="nothing was created") as caught:
-        check(engine, (tmp_path / typed, "/src"))
+        check(docker, (tmp_path / typed, "/src"))
     (line,) = caught.value.evidence
     assert line.startswith(f"lab-worker-1, lab-worker-2: {tmp_path / typed} does not exist")
     assert line.endswith(f"did you mean {tmp_path}/project/src?")
@@ -58,77 +58,77 @@ def test_a_misspelt_path(engine: Mock, tmp_path: Path, typed: str) -> None:
     ],
 )
 def test_a_file_for_a_directory(
-    engine: Mock, tmp_path: Path, host: str, node: str, why: str
+    docker: Mock, tmp_path: Path, host: str, node: str, why: str
 ) -> None:
     with pytest.raises(InvalidSpec, match=why):
-        check(engine, (tmp_path / host, node))
+        check(docker, (tmp_path / host, node))
 
 
-def test_a_mount_inside_another_needs_its_mount_point(engine: Mock, tmp_path: Path) -> None:
-    check(engine, (tmp_path / "project", "/app"), (tmp_path / "a:b", "/app/src"))
+def test_a_mount_inside_another_needs_its_mount_point(docker: Mock, tmp_path: Path) -> None:
+    check(docker, (tmp_path / "project", "/app"), (tmp_path / "a:b", "/app/src"))
     with pytest.raises(InvalidSpec, match=f"{tmp_path}/project/cache must exist"):
-        check(engine, (tmp_path / "project", "/app"), (tmp_path / "a:b", "/app/cache"))
+        check(docker, (tmp_path / "project", "/app"), (tmp_path / "a:b", "/app/cache"))
 
 
-def test_existing_nodes_are_not_checked(engine: Mock, tmp_path: Path) -> None:
+def test_existing_nodes_are_not_checked(docker: Mock, tmp_path: Path) -> None:
     labels = {"kubedrill.role": "worker", "kubedrill.address": ""}
-    engine.containers.return_value = [
+    docker.containers.return_value = [
         {"Names": [f"/lab-worker-{number}"], "Labels": labels} for number in (1, 2)
     ]
-    check(engine, (tmp_path / "vanished", "/data"))
+    check(docker, (tmp_path / "vanished", "/data"))
 
 
 def test_docker_on_another_host_is_asked(
-    engine: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    docker: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
         daemon_host, "locate", lambda _: DockerLocation("Docker is on big", "big", "0.0.0.0")
     )
-    engine.run_once.side_effect = KubedrillError(
+    docker.run_once.side_effect = KubedrillError(
         "refused", evidence=["stat /kubedrill-trial: no such file"]
     )
-    check(engine, (tmp_path / "only-there", "/data"))
-    said = f"bind source path does not exist: {tmp_path}/project"
-    engine.run_once.side_effect = KubedrillError("refused", evidence=[said])
+    check(docker, (tmp_path / "only-there", "/data"))
+    message = f"bind source path does not exist: {tmp_path}/project"
+    docker.run_once.side_effect = KubedrillError("refused", evidence=[message])
     with pytest.raises(InvalidSpec, match="not available on Docker's host, only on this machine"):
-        check(engine, (tmp_path / "project", "/data"))
+        check(docker, (tmp_path / "project", "/data"))
 
 
 def test_docker_gets_mounts_that_create_nothing_and_no_tmpfs_at_tmp(
-    engine: Mock, tmp_path: Path
+    docker: Mock, tmp_path: Path
 ) -> None:
     given = [(str(tmp_path / "a:b"), "/tmp", True), (str(tmp_path), "/lib/modules", False)]
-    DockerProvider(engine, frozenset()).create_node(
+    DockerProvider(docker, frozenset()).create_node(
         "lab", NodeSpec("lab-worker-1", "worker", "", "i", mounts=given)
     )
-    host = engine.create_container.call_args.kwargs["host"]
+    host = docker.create_container.call_args.kwargs["host"]
     assert mounts.read_user_mounts({"Mounts": host["Mounts"], "Binds": host["binds"]}) == given
     assert not [bind for bind in host["binds"] if "/lib/modules" in bind]
     assert list(host["tmpfs"]) == ["/run"]
 
 
-def test_an_older_node_does_not_start_without_its_mount(engine: Mock, tmp_path: Path) -> None:
+def test_an_older_node_does_not_start_without_its_mount(docker: Mock, tmp_path: Path) -> None:
     binds = ["kubedrill-lab-worker-1-var:/var", f"{tmp_path}/vanished:/data:rw"]
-    engine.inspect_container.return_value = {"HostConfig": {"Binds": binds}}
+    docker.inspect_container.return_value = {"HostConfig": {"Binds": binds}}
     with pytest.raises(InvalidSpec, match="vanished does not exist"):
-        DockerNode(engine, Mock(), "lab-worker-1", "worker", "", Mock()).start()
-    engine.act.assert_not_called()
+        DockerNode(docker, Mock(), "lab-worker-1", "worker", "", Mock()).start()
+    docker.act.assert_not_called()
 
 
-def test_nothing_is_written_into_a_mount(engine: Mock, tmp_path: Path) -> None:
+def test_nothing_is_written_into_a_mount(docker: Mock, tmp_path: Path) -> None:
     host_config = {
         "Binds": ["/srv/old:/run/old:rw"],
         "Mounts": mounts.to_docker_format([("/srv/logs", "/var/log", False)]),
     }
-    engine.inspect_container.return_value = {"HostConfig": host_config}
+    docker.inspect_container.return_value = {"HostConfig": host_config}
     node = DockerNode(
-        engine, Mock(**{"run.return_value": None}), "lab-worker-1", "worker", "", Mock()
+        docker, Mock(**{"run.return_value": None}), "lab-worker-1", "worker", "", Mock()
     )
     with pytest.raises(KubedrillError, match="/srv/old is mounted at /run/old"):
         node.write([File("/etc/first", ""), File("/var/run/old/../old/file", "")])
     with pytest.raises(KubedrillError, match="never writes into a mount"):
         node.send(tmp_path / "file", "/var/log/big")
-    engine.put_archive.assert_not_called()
+    docker.put_archive.assert_not_called()
     node.write([File("/var/logs", ""), File("/var/log/kubeadm.log", "", is_needed=False)])
-    with tarfile.open(fileobj=io.BytesIO(engine.put_archive.call_args.args[2])) as archive:
+    with tarfile.open(fileobj=io.BytesIO(docker.put_archive.call_args.args[2])) as archive:
         assert archive.getnames() == ["var/logs"]

@@ -18,7 +18,7 @@ from kubedrill.system.errors import DaemonUnavailable
 
 
 class Networks:
-    """An engine that keeps the networks it is told to create."""
+    """A Docker daemon that keeps the networks it is told to create."""
 
     def __init__(self) -> None:
         self.kept: list[Mapping[str, Any]] = []
@@ -54,16 +54,16 @@ class Networks:
 
 
 @pytest.mark.parametrize(("slow", "stored"), [(1.0, {}), (14.0, {"slowness": "14.0"})])
-def test_later_commands_know_how_slow_the_computer_was(
+def test_later_commands_know_how_slow_the_host_was(
     slow: float, stored: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine = cast(Docker, Networks())
+    docker = cast(Docker, Networks())
     monkeypatch.setattr(speed, "measure_this_machine", lambda: slow)
-    DockerProvider(engine, frozenset()).create_network(
+    DockerProvider(docker, frozenset()).create_network(
         "lab", NetworkSpec("172.28.7.0/24", {"version": "v1.37.2"})
     )
     monkeypatch.setattr(speed, "measure_this_machine", lambda: pytest.fail("measured again"))
-    later = DockerProvider(engine, frozenset())
+    later = DockerProvider(docker, frozenset())
     assert later.slowness("lab") == slow
     found = later.network("lab")
     assert found is not None
@@ -75,12 +75,12 @@ def test_a_cluster_that_is_missing_is_not_slow() -> None:
 
 
 def test_packets_of_nodes_fit_through_the_way_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    engine = Networks()
+    docker = Networks()
     monkeypatch.setattr(facts, "mtu", lambda: 1400)
-    DockerProvider(cast(Docker, engine), frozenset()).create_network(
+    DockerProvider(cast(Docker, docker), frozenset()).create_network(
         "lab", NetworkSpec("172.28.7.0/24", {})
     )
-    assert engine.kept[0]["Options"] == {"com.docker.network.driver.mtu": "1400"}
+    assert docker.kept[0]["Options"] == {"com.docker.network.driver.mtu": "1400"}
 
 
 def bridge(mtu: str, default: str = "true") -> dict[str, Any]:
@@ -98,13 +98,13 @@ def bridge(mtu: str, default: str = "true") -> dict[str, Any]:
         ([bridge("1500")], 1450, {bridges.MTU: "1450"}),
     ],
 )
-def test_the_mtu_of_the_engine_or_of_this_computer(
+def test_the_mtu_of_docker_or_of_this_host(
     there: list[dict[str, Any]], mtu: int, wanted: dict[str, str]
 ) -> None:
     assert bridges.options(there, mtu) == wanted
 
 
-def test_gateways_of_the_engine() -> None:
+def test_gateways_of_docker() -> None:
     pools = [
         {"Subnet": "172.17.0.0/16"},
         {"Subnet": "10.0.0.0/24", "Gateway": "10.0.0.5"},
@@ -117,20 +117,20 @@ def test_gateways_of_the_engine() -> None:
 @pytest.mark.parametrize(
     ("options", "refused"), [(["name=rootless", "name=cgroupns"], True), (["name=seccomp"], False)]
 )
-def test_a_rootless_engine_is_refused_before_anything_is_built(
+def test_a_rootless_docker_is_refused_before_anything_is_built(
     options: list[str], refused: bool
 ) -> None:
-    engine = Docker()
-    engine.info = lambda: {"SecurityOptions": options}  # type: ignore[method-assign]
+    docker = Docker()
+    docker.info = lambda: {"SecurityOptions": options}  # type: ignore[method-assign]
     with (
         pytest.raises(DaemonUnavailable, match="rootless") if refused else contextlib.nullcontext()
     ):
-        DockerProvider(engine, frozenset()).check()
+        DockerProvider(docker, frozenset()).check()
 
 
 def test_a_network_with_ipv6_is_found_by_its_ipv4_subnet() -> None:
-    engine = Networks()
-    provider = DockerProvider(cast(Docker, engine), frozenset())
+    docker = Networks()
+    provider = DockerProvider(cast(Docker, docker), frozenset())
     provider.create_network("lab", NetworkSpec("172.28.7.0/24", {"ipv6": "yes"}))
-    assert engine.kept[0]["IPAM"]["Config"][0] == {"Subnet": "fd6b:6472:ac1c:700::/64"}
+    assert docker.kept[0]["IPAM"]["Config"][0] == {"Subnet": "fd6b:6472:ac1c:700::/64"}
     assert provider.network("lab") == NetworkSpec("172.28.7.0/24", {"ipv6": "yes"})

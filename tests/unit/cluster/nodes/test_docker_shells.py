@@ -87,10 +87,10 @@ class World:
                 self.asked.append(
                     Asked(script, lines.read(int(length[1]) if length else 0), mark[1].encode())
                 )
-                if not (said := self.answer(self.asked[-1])):
+                if not (reply := self.answer(self.asked[-1])):
                     break
                 with contextlib.suppress(BrokenPipeError):
-                    there.sendall(said)
+                    there.sendall(reply)
         self.ended.append(name)
 
 
@@ -152,11 +152,11 @@ class TestOne:
         assert shell.run(["y"]) is None
 
     @pytest.mark.parametrize(
-        "said", [b"", frame(1, b"OCI runtime exec failed"), frame(1, b"cut off")[:-1]]
+        "reply", [b"", frame(1, b"OCI runtime exec failed"), frame(1, b"cut off")[:-1]]
     )
-    def test_one_that_ends_before_it_begins(self, world: World, said: bytes) -> None:
+    def test_one_that_ends_before_it_begins(self, world: World, reply: bytes) -> None:
         def refuse(_: Asked) -> bytes:
-            world.there[0].sendall(said)
+            world.there[0].sendall(reply)
             return b""
 
         world.answer = refuse
@@ -164,7 +164,7 @@ class TestOne:
         assert shell.run(["x"]) is None
         assert not shell.is_idle()
 
-    def test_what_is_said_after_the_end_spoils_it(self, world: World) -> None:
+    def test_what_is_reported_after_the_end_spoils_it(self, world: World) -> None:
         world.answer = lambda asked: (
             asked.says(1, b"now\n") + frame(1, b"late;") + asked.says(2, b"")
         )
@@ -331,8 +331,8 @@ class TestNode:
     """What a node makes of it."""
 
     @pytest.fixture
-    def engine(self) -> Docker:
-        """An engine that is gone."""
+    def docker(self) -> Docker:
+        """A Docker daemon that is gone."""
 
         class Gone(Docker):
             def inspect_container(self, name: str) -> Mapping[str, Any]:
@@ -340,11 +340,11 @@ class TestNode:
 
         return Gone()
 
-    def node(self, engine: Docker, shells: Shells) -> DockerNode:
-        return DockerNode(engine, shells, "a", "worker", "10.0.0.1", lambda *_: None)
+    def node(self, docker: Docker, shells: Shells) -> DockerNode:
+        return DockerNode(docker, shells, "a", "worker", "10.0.0.1", lambda *_: None)
 
-    def test_an_engine_that_ends_under_a_command_is_the_error(
-        self, world: World, shells: Shells, engine: Docker
+    def test_a_docker_that_ends_under_a_command_is_the_error(
+        self, world: World, shells: Shells, docker: Docker
     ) -> None:
         def die(asked: Asked) -> bytes:
             world.there[-1].sendall(frame(1, asked.mark + b"<"))
@@ -357,13 +357,13 @@ class TestNode:
                 lambda node: node.write([File("/etc/x", "")]),
             ):
                 with pytest.raises(DaemonUnavailable):
-                    act(self.node(engine, shells))
+                    act(self.node(docker, shells))
 
     def test_what_cannot_be_written_is_an_error(
-        self, world: World, shells: Shells, engine: Docker
+        self, world: World, shells: Shells, docker: Docker
     ) -> None:
         world.answer = answered(2, err=b"tar: no room")
-        engine.inspect_container = lambda _: {"HostConfig": {}}
+        docker.inspect_container = lambda _: {"HostConfig": {}}
         with kept(shells), pytest.raises(CommandFailed, match="no room"):
-            self.node(engine, shells).write([File("/etc/x", "content")])
+            self.node(docker, shells).write([File("/etc/x", "content")])
         assert b"content" in world.asked[0].stdin

@@ -1,4 +1,4 @@
-"""An engine that answers may refuse the rights of a node."""
+"""A Docker daemon that answers may refuse the rights of a node."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ READY_WITH_CRUN = "crun: executable file `/kubedrill-trial` not found: No such f
 
 
 class Picky(Docker):
-    """An engine that says why it starts no container."""
+    """A Docker daemon that says why it starts no container."""
 
     def __init__(self, *, image: str = "", start: str = "") -> None:
         super().__init__()
@@ -42,19 +42,19 @@ class Picky(Docker):
 
 @pytest.mark.parametrize("message", [READY, READY_WITH_CRUN])
 def test_one_that_misses_only_the_program_is_willing(message: str) -> None:
-    engine = Picky(start=message)
-    assert trial.why_privileges_refused(engine, MISSING) == ""
-    assert "SYS_RESOURCE" not in engine.asked["cap_add"]
-    surroundings.require_privileged_containers(engine, MISSING)
+    docker = Picky(start=message)
+    assert trial.why_privileges_refused(docker, MISSING) == ""
+    assert "SYS_RESOURCE" not in docker.asked["cap_add"]
+    surroundings.require_privileged_containers(docker, MISSING)
 
 
 @pytest.mark.parametrize(
-    "engine",
+    "docker",
     [Picky(image="403 Forbidden"), Picky(start="authorization denied by plugin: 403 Forbidden")],
 )
-def test_one_that_refuses_is_told_before_the_work(engine: Picky) -> None:
+def test_one_that_refuses_is_reported_before_the_work(docker: Picky) -> None:
     with pytest.raises(MissingPrerequisite, match="refuses") as caught:
-        surroundings.require_privileged_containers(engine, MISSING)
+        surroundings.require_privileged_containers(docker, MISSING)
     assert "403 Forbidden" in caught.value.evidence[0]
 
 

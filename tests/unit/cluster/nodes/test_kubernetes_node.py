@@ -88,7 +88,7 @@ def test_a_pod_that_cannot_be_asked(
 
 
 @pytest.mark.parametrize(("now", "error"), [("stopped", NotFound), ("paused", KubedrillError)])
-def test_a_computer_in_another_state(
+def test_a_vm_in_another_state(
     node: PodNode, monkeypatch: pytest.MonkeyPatch, now: str, error: type[KubedrillError]
 ) -> None:
     says(monkeypatch, 213, f"computer: {now}", "command terminated with exit code 213")

@@ -43,7 +43,7 @@ def test_a_node_keeps_its_address_and_is_spread_by_its_role() -> None:
     assert spread["labelSelector"]["matchLabels"] == {objects.ROLE: "worker"}
 
 
-def entrance(*, constraints: bool = False) -> dict[str, dict[str, Any]]:
+def proxy_objects(*, constraints: bool = False) -> dict[str, dict[str, Any]]:
     made = objects.namespace_objects(
         "lab", NetworkSpec("172.28.0.0/24", {}), "", "an image", None, constraints=constraints
     )
@@ -53,7 +53,7 @@ def entrance(*, constraints: bool = False) -> dict[str, dict[str, Any]]:
 def test_no_autoscaler_removes_a_node_with_its_disk() -> None:
     for pod in (
         objects.node_pod("lab", "172.28.0.0/24", worker(1)),
-        entrance()["Deployment"]["spec"]["template"],
+        proxy_objects()["Deployment"]["spec"]["template"],
     ):
         assert pod["metadata"]["annotations"] == {
             "karpenter.sh/do-not-disrupt": "true",
@@ -66,10 +66,10 @@ def test_no_autoscaler_removes_a_node_with_its_disk() -> None:
 
 
 def test_on_openshift_pods_may_be_privileged() -> None:
-    assert len(entrance()["Role"]["rules"]) == 1, (
+    assert len(proxy_objects()["Role"]["rules"]) == 1, (
         "elsewhere, few users could grant a right that nobody has"
     )
-    right = entrance(constraints=True)["Role"]["rules"][1]
+    right = proxy_objects(constraints=True)["Role"]["rules"][1]
     assert (right["resources"], right["resourceNames"], right["verbs"]) == (
         ["securitycontextconstraints"],
         ["privileged"],

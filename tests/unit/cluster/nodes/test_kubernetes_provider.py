@@ -1,4 +1,4 @@
-"""What this computer knows of labs, whatever their host clusters say.
+"""What this machine knows of labs, whatever their host clusters say.
 
 tests/contract tries the rest on a real one.
 """
@@ -158,8 +158,8 @@ class TestAPodWithoutRoom:
     def test_that_the_host_cluster_refuses_is_explained(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        said = "pods is forbidden: unable to validate against any security context constraint"
-        event = json.dumps({"kind": "List", "items": [{"message": said}]})
+        message = "pods is forbidden: unable to validate against any security context constraint"
+        event = json.dumps({"kind": "List", "items": [{"message": message}]})
         network = json.dumps(objects.build_network_config_map(NetworkSpec(SUBNET, {})))
         monkeypatch.setenv(
             "SAYS",
@@ -172,18 +172,18 @@ class TestAPodWithoutRoom:
         with pytest.raises(KubedrillError) as caught:
             provider.create_node("lab", self.WORKER)
         assert "big refuses pods of the cluster" in str(caught.value)
-        assert said in str(caught.value)
+        assert message in str(caught.value)
 
     def test_is_given_up_when_something_else_fails(
         self, full: KubernetesProvider, tmp_path: Path
     ) -> None:
-        said = []
+        messages = []
 
         def create() -> None:
             try:
                 full.create_node("lab", self.WORKER)
             except KubedrillError as error:
-                said.append(str(error))
+                messages.append(str(error))
 
         waits = threading.Thread(target=create, daemon=True)
 
@@ -192,7 +192,7 @@ class TestAPodWithoutRoom:
                 waits.start()
                 until(
                     (tmp_path / "asked").exists,
-                    lambda yes: (yes, str(said)),
+                    lambda yes: (yes, str(messages)),
                     within=20,
                     what="a look at the pod",
                 )
@@ -201,7 +201,7 @@ class TestAPodWithoutRoom:
         with pytest.raises(KeyboardInterrupt):
             interrupted()
         waits.join(20)
-        assert ["given up" in one for one in said] == [True]
+        assert ["given up" in one for one in messages] == [True]
 
 
 def test_further_nodes_get_the_image_that_the_lab_runs(

@@ -101,6 +101,6 @@ def test_the_lines_of_a_vm_without_a_journal(tmp_path: Path) -> None:
     disk.touch()
     os.utime(disk, (0, 0))
     (tmp_path / "lab.offline").touch()
-    said = Result(0, "", "/var/log/journal: File not found by ext2_lookup\n")
+    result = Result(0, "", "/var/log/journal: File not found by ext2_lookup\n")
     with pytest.raises(NotFound):
-        Offline(disk, tmp_path, "lab", lambda *_, **__: said).journal([])
+        Offline(disk, tmp_path, "lab", lambda *_, **__: result).journal([])

@@ -108,7 +108,9 @@ def test_an_older_cluster_behind_ssh_is_reached_as_before(
     assert "big:8080, open to everybody" in ports.describe(place, metadata, asked)[0]
 
 
-def test_ssh_listens_on_loopback_and_its_failure_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ssh_listens_on_loopback_and_its_failure_is_reported(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     commands = []
 
     def fail(argv: list[str], log: Path) -> Mock:

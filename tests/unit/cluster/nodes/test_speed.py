@@ -31,7 +31,7 @@ def test_the_factor(seconds: float, expected: float) -> None:
 @pytest.mark.parametrize(
     ("seconds", "expected"), [(0.0032, 1.0), (0.0127, 1.0), (0.0448, 14.0), (1, 30.0)]
 )
-def test_kubernetes_defaults_stay_unless_a_computer_is_much_slower(
+def test_kubernetes_defaults_stay_unless_a_host_is_much_slower(
     seconds: float, expected: float
 ) -> None:
     assert speed.machine_factor(seconds) == expected
@@ -76,10 +76,12 @@ def measures(
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"), [("3.400\n", 17.0), ("0.700\n", 1.0), ("no bash\n", None)]
+    ("output", "expected"), [("3.400\n", 17.0), ("0.700\n", 1.0), ("no bash\n", None)]
 )
-def test_a_shared_host_is_measured_by_its_processor_time(said: str, expected: float | None) -> None:
-    measures(speed.measure_processor, lambda: Result(0, "", said), expected)
+def test_a_shared_host_is_measured_by_its_processor_time(
+    output: str, expected: float | None
+) -> None:
+    measures(speed.measure_processor, lambda: Result(0, "", output), expected)
 
 
 @pytest.mark.parametrize("control_planes", [1, 3])

@@ -30,16 +30,16 @@ class TestCommands:
 
     def test_a_limit_is_kept_in_the_vm(self, world: World) -> None:
         world.node().run(["sleep", "9"], timeout=2.5)
-        assert world.said[-1] == "timeout --kill-after=5 2.5 sleep 9"
+        assert world.messages[-1] == "timeout --kill-after=5 2.5 sleep 9"
 
     def test_one_that_is_off_is_not_asked(self, world: World) -> None:
         node = world.node()
         node.kill()
-        before = list(world.said)
+        before = list(world.messages)
         for ask in (lambda: node.run(["true"]), lambda: node.write([File("/x", "x")])):
             with pytest.raises(NotFound, match="is not running"):
                 ask()
-        assert world.said == before
+        assert world.messages == before
 
     def test_one_that_runs_but_does_not_answer(self, world: World) -> None:
         node = world.node()
@@ -55,7 +55,7 @@ class TestCommands:
         with pytest.raises(KubedrillError, match="paused"):
             node.start()
         node.resume()
-        assert "rtc0" in world.said[-1], "its clock stood still meanwhile"
+        assert "rtc0" in world.messages[-1], "its clock stood still meanwhile"
 
     @pytest.mark.parametrize(
         ("result", "expected"),
@@ -73,7 +73,7 @@ class TestCommands:
         world.answers["tar"] = result
         if isinstance(expected, bytes):
             assert node.read_tree("/var/log/pods") == expected
-            assert world.said[-1] == "tar --create --file=- --directory /var/log -- pods"
+            assert world.messages[-1] == "tar --create --file=- --directory /var/log -- pods"
             return
         with pytest.raises(expected):
             node.read_tree("/var/log/pods")
@@ -82,7 +82,7 @@ class TestCommands:
         node = world.node()
         (tmp_path / "source").touch()
         node.send(tmp_path / "source", "/var/lib/a b/file")
-        assert "mkdir -p '/var/lib/a b' && cat >'/var/lib/a b/file'" in world.said[-1]
+        assert "mkdir -p '/var/lib/a b' && cat >'/var/lib/a b/file'" in world.messages[-1]
         world.answers["copy"] = Result(1, "", "No space left on device")
         with pytest.raises(CommandFailed, match="1"):
             node.send(tmp_path / "source", "/var/lib/file")
@@ -110,14 +110,14 @@ class TestStates:
         node.stop()
         node.stop()
         assert node.state() == "stopped"
-        assert "systemctl --no-block poweroff" in world.said
+        assert "systemctl --no-block poweroff" in world.messages
         world.networks["kubedrill-lab"] = False
         node.start()
         node.start()
         assert node.state() == "running"
         assert world.networks["kubedrill-lab"], "after a boot of this machine no network is active"
 
-    def test_one_that_cannot_be_told_to_stop_is_switched_off(self, world: World) -> None:
+    def test_one_that_cannot_be_asked_to_stop_is_switched_off(self, world: World) -> None:
         node = world.node()
         world.reachable = False
         node.stop()
@@ -158,7 +158,7 @@ class TestStates:
 
     def test_the_journal_of_a_running_node_is_on_its_disk_first(self, world: World) -> None:
         world.node().journal()
-        assert "journalctl --sync" in world.said[-1]
+        assert "journalctl --sync" in world.messages[-1]
 
     @pytest.mark.parametrize("state", ["running", "paused", "stopped"])
     def test_removal_whatever_the_state(self, world: World, state: State) -> None:

@@ -104,7 +104,7 @@ class TestCreation:
         assert world.written["/root/.ssh/authorized_keys"] == f"600 {public}", (
             "the box's key opens it no longer"
         )
-        assert world.said[-1].endswith("kubedrill-become lab-worker-1 worker")
+        assert world.messages[-1].endswith("kubedrill-become lab-worker-1 worker")
         assert [one.name for one in world.provider().nodes("lab")] == ["lab-worker-1"]
 
     def test_the_first_one_is_timed_and_no_other(
@@ -155,9 +155,9 @@ class TestCreation:
     @pytest.mark.parametrize(
         ("driver", "expected"), [("emulation", "libvirt"), ("virtualbox", "virtualbox")]
     )
-    def test_vagrant_is_told_what_runs_it(self, world: World, driver: str, expected: str) -> None:
+    def test_vagrant_learns_what_runs_it(self, world: World, driver: str, expected: str) -> None:
         world.cluster(**{vagrant.DRIVER: driver}).create_node("lab", world.spec())
-        assert f"Vagrant with {expected}" in world.said
+        assert f"Vagrant with {expected}" in world.messages
 
     def test_one_that_vagrant_cannot_make_leaves_nothing(self, world: World) -> None:
         provider = world.cluster()
@@ -201,11 +201,11 @@ def test_a_cluster_goes_with_all_that_it_has(world: World) -> None:
     provider = world.cluster()
     for number in (1, 2):
         provider.create_node("lab", world.spec(number))
-    said = provider.remove_cluster("lab")
-    assert list(said) == ["node lab-worker-1", "node lab-worker-2", "network kubedrill-lab"]
+    messages = provider.remove_cluster("lab")
+    assert list(messages) == ["node lab-worker-1", "node lab-worker-2", "network kubedrill-lab"]
     assert (world.vms, world.networks, list(provider.clusters())) == ({}, {}, [])
     assert not (world.home / "lab").exists()
-    assert "release lab" in world.said
+    assert "release lab" in world.messages
     assert list(provider.remove_cluster("lab")) == []
 
 

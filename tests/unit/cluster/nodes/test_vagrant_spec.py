@@ -44,7 +44,7 @@ def test_what_is_kept_comes_back() -> None:
 @pytest.mark.parametrize(
     "text", ["", "{", "[]", "{}", '{"kept": {"name": "x"}}', '{"kept": {"vms": [{"no": 1}]}}']
 )
-def test_a_broken_file_is_said_so(text: str) -> None:
+def test_a_broken_file_is_reported(text: str) -> None:
     with pytest.raises(KubedrillError, match="cannot be read"):
         from_json(text, "lab")
 

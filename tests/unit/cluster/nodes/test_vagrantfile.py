@@ -37,7 +37,7 @@ LIBVIRT = "module Libvirt; class StoragePool; end; end"
 needs_ruby = pytest.mark.skipif(shutil.which("ruby") is None, reason="there is no Ruby here")
 
 
-def told(folder: Path, driver: Driver) -> list[tuple[str, str, list[Any], dict[str, Any]]]:
+def read_settings(folder: Path, driver: Driver) -> list[tuple[str, str, list[Any], dict[str, Any]]]:
     """What Vagrant is told of a cluster: (of what, which setting, words, named words)."""
     vm = Vm(
         "lab-worker-1",
@@ -54,13 +54,15 @@ def told(folder: Path, driver: Driver) -> list[tuple[str, str, list[Any], dict[s
     shutil.copy(paths.repository() / "Vagrantfile", folder / "Vagrantfile")
     (folder / "recorder.rb").write_text(RECORDER)
     (folder / "libvirt.rb").write_text(LIBVIRT)
-    said = shell.run(["ruby", "-I.", "recorder.rb", str(folder / "Vagrantfile")], cwd=folder).stdout
-    return [tuple(one) for one in json.loads(said)]
+    result = shell.run(
+        ["ruby", "-I.", "recorder.rb", str(folder / "Vagrantfile")], cwd=folder
+    ).stdout
+    return [tuple(one) for one in json.loads(result)]
 
 
 @needs_ruby
-def test_libvirt_is_told_what_the_spec_says(tmp_path: Path) -> None:
-    found = told(tmp_path, "qemu")
+def test_libvirt_is_given_what_the_spec_says(tmp_path: Path) -> None:
+    found = read_settings(tmp_path, "qemu")
     settings = {name: words for of, name, words, _ in found if of.endswith("provider libvirt")}
     assert settings["cpu_mode="] == ["maximum"]
     assert settings["memory="] == [1536]
@@ -74,8 +76,8 @@ def test_libvirt_is_told_what_the_spec_says(tmp_path: Path) -> None:
 
 
 @needs_ruby
-def test_virtualbox_is_told_what_the_spec_says(tmp_path: Path) -> None:
-    found = told(tmp_path, "virtualbox")
+def test_virtualbox_is_given_what_the_spec_says(tmp_path: Path) -> None:
+    found = read_settings(tmp_path, "virtualbox")
     assert not any("libvirt" in of for of, *_ in found)
     (network,) = [
         named
@@ -89,7 +91,7 @@ def test_virtualbox_is_told_what_the_spec_says(tmp_path: Path) -> None:
 
 @needs_ruby
 def test_each_vm_is_defined_with_its_box_and_its_keys(tmp_path: Path) -> None:
-    found = told(tmp_path, "kvm")
+    found = read_settings(tmp_path, "kvm")
     assert [words for _, name, words, _ in found if name == "define"] == [["lab-worker-1"]]
     (keys,) = [words[0] for _, name, words, _ in found if name == "private_key_path="]
     assert keys[0] == str(tmp_path / "id_ed25519")

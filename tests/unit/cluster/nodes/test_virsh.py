@@ -30,7 +30,7 @@ class Libvirt:
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("output", "expected"),
     [
         ("running\n\n", "running"),
         ("paused\n", "paused"),
@@ -38,8 +38,8 @@ class Libvirt:
         ("in shutdown\n", "running"),
     ],
 )
-def test_states(said: str, expected: str) -> None:
-    assert Virsh(Libvirt(domstate=said).run).state("kubedrill-x") == expected
+def test_states(output: str, expected: str) -> None:
+    assert Virsh(Libvirt(domstate=output).run).state("kubedrill-x") == expected
 
 
 def test_a_state_that_nobody_knows_is_an_error() -> None:

@@ -33,16 +33,16 @@ class Manage:
         self.asked.append(" ".join(argv[2:]))
         if self.failing is not None:
             return self.failing
-        said = {"list": '"kubedrill-x" {0a}\n', "showvminfo": INFO.format(self.state)}
-        return Result(0, said.get(argv[2], ""), "")
+        outputs = {"list": '"kubedrill-x" {0a}\n', "showvminfo": INFO.format(self.state)}
+        return Result(0, outputs.get(argv[2], ""), "")
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("output", "expected"),
     [("running", "running"), ("paused", "paused"), ("poweroff", "stopped"), ("aborted", "stopped")],
 )
-def test_states(said: str, expected: str) -> None:
-    assert VBox(Manage(said).run).state("kubedrill-x") == expected
+def test_states(output: str, expected: str) -> None:
+    assert VBox(Manage(output).run).state("kubedrill-x") == expected
 
 
 def test_a_state_that_nobody_knows_is_an_error() -> None:

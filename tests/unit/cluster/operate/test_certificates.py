@@ -55,11 +55,11 @@ def test_the_script_reads_certificates_of_files_and_kubeconfigs(tmp_path: Path) 
     for name, text in (("admin.conf", short), ("scheduler.conf", long)):
         user = {"user": {"client-certificate-data": base64.b64encode(text.encode()).decode()}}
         (tmp_path / name).write_text(yaml.safe_dump({"users": [user]}, width=1000000))
-    said = shell.run(
+    output = shell.run(
         ["sh", "-c", certificates.EXPIRY_SCRIPT.replace("/etc/kubernetes", str(tmp_path))]
     ).stdout
-    assert certificates.parse_expired(said, time.time()) == {}
-    found = certificates.parse_expired(said, time.time() + 10 * 86400)
+    assert certificates.parse_expired(output, time.time()) == {}
+    found = certificates.parse_expired(output, time.time() + 10 * 86400)
     assert list(found) == ["pki/apiserver.crt", "pki/etcd/peer.crt", "admin.conf"]
     assert all(re.fullmatch(r"20\d\d-\d\d-\d\d \d\d:\d\d:\d\d UTC", end) for end in found.values())
 

@@ -88,7 +88,7 @@ class TestInterrupted:
         world.breaks(failing, node)
         with pytest.raises(KubedrillError):
             world.up(spec, keep=True)
-        world.mended()
+        world.clear_failures()
 
     def test_before_the_first_control_plane_all_begins_anew(self, world: World) -> None:
         self.make(world, ClusterSpec(), "kubeadm init")
@@ -102,7 +102,7 @@ class TestInterrupted:
     def test_a_network_less_rest_is_removed_first(self, world: World) -> None:
         self.make(world, ClusterSpec(), "kubeadm init")
         world.provider.drop_network("lab")
-        world.mended()
+        world.clear_failures()
         world.up()
         assert "lab-control-plane-1" in [event[1] for event in world.happened("remove")]
         assert len(world.provider.names()) == 3
@@ -125,7 +125,7 @@ class TestInterrupted:
         spec = ClusterSpec(control_planes=3, workers=0)
         world.up(spec)
         world.provider.node("lab-control-plane-2").remove()
-        world.mended()
+        world.clear_failures()
         world.up(spec)
         removals = [event[2] for event in world.happened("run") if "member remove" in event[2]]
         assert len(removals) == 1
@@ -136,7 +136,7 @@ class TestInterrupted:
         world.up()
         world.provider.node("lab-worker-1").remove()
         getattr(world.provider.node("lab-control-plane-1"), state)()
-        world.mended()
+        world.clear_failures()
         world.up()
         assert world.provider.node("lab-control-plane-1").state() == "running"
         assert [event[1] for event in world.happened("create")] == ["lab-worker-1"]

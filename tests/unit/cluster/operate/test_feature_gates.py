@@ -107,9 +107,9 @@ def test_each_program_is_asked_and_none_gets_to_work(store: Path) -> None:
         "kube-proxy Gone=true",
         "kubeadm PublicKeysECDSA=true",
     ]
-    said = ask(store, *questions)
-    assert said.status == 0, said.output
-    assert said.stdout.splitlines() == [
+    answers = ask(store, *questions)
+    assert answers.status == 0, answers.output
+    assert answers.stdout.splitlines() == [
         "kube-apiserver Gone=true: unrecognized feature gate: Gone",
         "kube-apiserver Stays=false: ",
         (

@@ -31,7 +31,7 @@ drill = loading.by_path("many_nodes", paths.repository() / "scenarios" / "many_n
 
 
 class TestParts:
-    def test_a_node_is_told_from_real_ones_and_takes_no_strangers(self) -> None:
+    def test_a_node_is_distinguished_from_real_ones_and_takes_no_strangers(self) -> None:
         (node,) = json.loads(hollow_parts.render_nodes([7]))["items"]
         assert node["metadata"]["name"] == "hollow-7"
         assert node["metadata"]["labels"][hollow_parts.HOLLOW_LABEL] == "true"
@@ -222,13 +222,13 @@ class TestFault:
     def test_the_undo_is_the_other_way_round(self) -> None:
         fault = SilenceHollowNodes(("hollow-1", "hollow-2"))
         (plan,) = fault.plans(None, "")  # type: ignore[arg-type]
-        (broken,), (mended,) = plan.inject, plan.undo
+        (broken,), (undo,) = plan.inject, plan.undo
         assert isinstance(broken, Command)
-        assert isinstance(mended, Command)
-        assert broken.node == mended.node == ANY_CONTROL_PLANE
+        assert isinstance(undo, Command)
+        assert broken.node == undo.node == ANY_CONTROL_PLANE
         assert broken.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}-"
-        assert mended.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}=runs"
-        assert read_back(mended) == mended
+        assert undo.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}=runs"
+        assert read_back(undo) == undo
 
 
 def pod(name: str, node: str, *, ready: bool = True, deleting: bool = False) -> PodSnapshot:

@@ -253,7 +253,7 @@ class TestWhole:
             "nothing was paused"
         )
 
-    def test_what_was_said_before_the_resume_does_not_count(
+    def test_what_was_reported_before_the_resume_does_not_count(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         """The moment that counts is one before the first node goes on, for what it says at once."""
@@ -269,7 +269,7 @@ class TestWhole:
 
     @pytest.mark.parametrize("behind", [0.0, 3600.0])
     def test_the_nodes_own_clock_counts(self, world: World, behind: float) -> None:
-        """An engine's other computer may be an hour behind.
+        """A remote Docker host may be an hour behind.
 
         What its nodes say then is new all the same.
         """
@@ -300,14 +300,14 @@ class TestTasks:
         operations.start(Console(), "lab")
         assert world.states() == {"running"}
         operations.start(Console(), "lab")
-        said = capsys.readouterr().out
+        output = capsys.readouterr().out
         for text in (
             "lab is stopped; start it with: kubedrill start",
             "already stopped",
             "up again",
             "already running",
         ):
-            assert text in said
+            assert text in output
 
     def test_pause_and_resume(self, world: World) -> None:
         operations.pause(Console(), "lab")
@@ -377,7 +377,7 @@ class TestTasks:
         assert len(refused) == 4
 
     @pytest.mark.parametrize(
-        ("name", "to_registry", "said"),
+        ("name", "to_registry", "message"),
         [
             ("docker.io/library/nginx:latest", False, "into every node of lab"),
             ("docker.io/library/nginx:latest", True, "into the registry of lab"),
@@ -392,7 +392,7 @@ class TestTasks:
         capsys: pytest.CaptureFixture[str],
         name: str,
         to_registry: bool,
-        said: str,
+        message: str,
     ) -> None:
         asked: list[tuple[str, str]] = []
 
@@ -407,7 +407,7 @@ class TestTasks:
         operations.load(Console(), "lab", "an-image", registry=to_registry, new_name="other")
         assert asked == [("an-image", "other")]
         printed = capsys.readouterr().out
-        assert f"loaded {name} {said}" in printed
+        assert f"loaded {name} {message}" in printed
         assert ("imagePullPolicy: IfNotPresent" in printed) == (
             name.endswith(":latest") and not to_registry
         )
@@ -429,7 +429,7 @@ class TestTasks:
                 task()
 
     @pytest.mark.parametrize(
-        ("off", "states", "told"),
+        ("off", "states", "expected"),
         [
             (operations.stop, {"stopped"}, "stopped (run: kubedrill start)"),
             (operations.pause, {"paused"}, "paused (run: kubedrill resume)"),
@@ -441,16 +441,16 @@ class TestTasks:
         capsys: pytest.CaptureFixture[str],
         off: Any,
         states: set[str],
-        told: str,
+        expected: str,
     ) -> None:
         off(Console(), "lab")
         capsys.readouterr()
         assert status_command.status(Console(), "lab", as_json=True) == 1
         (found,) = json.loads(capsys.readouterr().out)
-        assert found["api"] == told
+        assert found["api"] == expected
         assert {node["state"] for node in found["nodes"]} == states
 
-    def test_status_where_only_the_entrance_is_off(self, world: World) -> None:
+    def test_status_where_only_the_proxy_is_off(self, world: World) -> None:
         world.provider.node("lab-load-balancer").stop()
         assert (
             status.cluster_status(world.cluster).api

@@ -28,8 +28,8 @@ Images = dict[str, tuple[str, tuple[str, ...]]]
 DIGEST = "sha256:" + 64 * "d"
 
 
-class FakeEngine:
-    """An engine with an image of two names, and one without."""
+class FakeDocker:
+    """A Docker daemon with an image of two names, and one without."""
 
     images: Mapping[str, Sequence[str]] = {"5eed": ["app:0", "app:1"], "0dd": []}
 
@@ -128,7 +128,7 @@ def nodes(imports: Imports) -> list[FakeNode]:
 
 
 def run(image: str | Path, nodes: list[FakeNode]) -> None:
-    load.load(cast(Docker, FakeEngine()), str(image), cast("list[Node]", nodes))
+    load.load(cast(Docker, FakeDocker()), str(image), cast("list[Node]", nodes))
 
 
 WHOLE = ("amd64", ("base", "app"))
@@ -158,7 +158,7 @@ def test_a_file_or_a_folder(
 def test_a_drill_loads_an_image_with_one_call(
     nodes: list[FakeNode], imports: Imports, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kubedrill.drill.run.lab.Docker", FakeEngine)
+    monkeypatch.setattr("kubedrill.drill.run.lab.Docker", FakeDocker)
     Lab.load_image(Mock(cluster=Mock(nodes=nodes)), "app:1")
     assert list(imports.taken["lab-worker-1"]) == ["docker.io/library/app:1"]
     assert sorted(imports.taken) == ["lab-control-plane-1", "lab-worker-1"]
@@ -176,10 +176,10 @@ def test_a_drill_loads_an_image_with_one_call(
         (f"app:1@{DIGEST}", "", f"docker.io/library/app@{DIGEST}"),
     ],
 )
-def test_an_image_of_the_engine(
+def test_an_image_of_docker(
     tmp_path: Path, nodes: list[FakeNode], imports: Imports, typed: str, name: str, found: str
 ) -> None:
-    with load.open_archive(cast(Docker, FakeEngine()), typed, name) as archive:
+    with load.open_archive(cast(Docker, FakeDocker()), typed, name) as archive:
         assert archive.names == (found,)
         load.distribute(archive, cast("list[Node]", nodes))
     assert imports.taken == on_both(found)
@@ -214,7 +214,7 @@ def test_an_image_keeps_the_digests_of_its_index_and_its_manifest(
 def test_a_digest_that_only_the_user_gives_is_unproven(
     imports: Imports, digest: str, is_proven: bool
 ) -> None:
-    with load.open_archive(cast(Docker, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
+    with load.open_archive(cast(Docker, FakeDocker()), "app:1", f"me/app@{digest}") as archive:
         assert archive.unproven_names() == ([] if is_proven else [f"docker.io/me/app@{digest}"])
 
 
@@ -222,12 +222,12 @@ def test_a_digest_that_only_the_user_gives_is_unproven(
 def test_a_wrong_digest_gets_a_hint(imports: Imports, name: str) -> None:
     with (
         pytest.raises(InvalidSpec, match="NAME@sha256"),
-        load.open_archive(cast(Docker, FakeEngine()), "app:1", name),
+        load.open_archive(cast(Docker, FakeDocker()), "app:1", name),
     ):
         pass
 
 
-def test_an_image_of_the_engine_without_a_name(nodes: list[FakeNode]) -> None:
+def test_an_image_of_docker_without_a_name(nodes: list[FakeNode]) -> None:
     with pytest.raises(InvalidSpec, match="the image 0dd has no name") as caught:
         run("0dd", nodes)
     assert "--as NAME" in str(caught.value)
@@ -263,11 +263,11 @@ def test_a_registry_takes_one_name(tmp_path: Path, nodes: list[FakeNode]) -> Non
         pushed.extend(saved.read(file))
 
     (tmp_path / "two.tar").write_bytes(saved.of_ko(Built(), ["a:1", "a:2"]))
-    engine = cast(Docker, FakeEngine())
+    docker = cast(Docker, FakeDocker())
     with pytest.raises(InvalidSpec, match="one name at a time") as caught:
-        load.load(engine, f"{tmp_path}/two.tar", cast("list[Node]", nodes), push)
+        load.load(docker, f"{tmp_path}/two.tar", cast("list[Node]", nodes), push)
     assert "docker.io/library/a:1, docker.io/library/a:2" in str(caught.value)
-    load.load(engine, "app:1", cast("list[Node]", nodes), push)
+    load.load(docker, "app:1", cast("list[Node]", nodes), push)
     assert pushed == ["docker.io/library/app:1"]
     assert all(node.calls == [] for node in nodes)
 

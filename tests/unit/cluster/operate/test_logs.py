@@ -104,7 +104,7 @@ class TestText:
 
 
 class Broken(FakeNode):
-    """A node of which the engine gives nothing but errors."""
+    """A node of which Docker gives nothing but errors."""
 
     def journal(self) -> str:
         """Fail."""
@@ -158,7 +158,7 @@ class TestCollect:
         kept = "".join(path.read_text() for path in tmp_path.rglob("*") if path.is_file())
         assert "a key" not in kept
 
-    def test_what_cannot_be_had_is_said_and_the_rest_is_kept(
+    def test_what_cannot_be_had_is_reported_and_the_rest_is_kept(
         self, provider: FakeProvider, tmp_path: Path
     ) -> None:
         [good, _] = provider.nodes("lab")

@@ -32,7 +32,7 @@ class TestMajority:
     def test_one_lost_node_is_replaced(self, world: World, lost: str) -> None:
         world.up(THREE)
         world.provider.lose(f"lab-{lost}")
-        world.mended()
+        world.clear_failures()
         world.up(THREE)
         assert made(world) == [f"lab-{lost}"]
         assert world.happened("remove", "network") == [], "nothing that is left is removed"
@@ -50,7 +50,7 @@ class TestMajority:
     def test_only_its_system_pods_are_deleted(self, world: World) -> None:
         world.up(THREE)
         world.provider.lose("lab-worker-1")
-        world.mended()
+        world.clear_failures()
         world.up(THREE)
         deleted = [
             event[2].split()
@@ -64,7 +64,7 @@ class TestMajority:
         """Another `kubeadm init` would begin a second, empty cluster."""
         world.up(THREE)
         world.provider.lose("lab-control-plane-1")
-        world.mended()
+        world.clear_failures()
         world.up(THREE)
         ran = [event[2] for event in world.happened("run") if event[1] == "lab-control-plane-1"]
         assert any(line.startswith("kubeadm join") for line in ran)
@@ -87,7 +87,7 @@ class TestMajority:
         world.breaks("kubeadm join", "control-plane-1")
         with pytest.raises(KubedrillError):
             world.up(THREE)
-        world.mended()
+        world.clear_failures()
         world.up(THREE)
         assert made(world) == ["lab-control-plane-1"]
         assert [event[1] for event in world.happened("remove")] == ["lab-control-plane-1"]
@@ -108,15 +108,15 @@ class TestNoMajority:
         for key in lost:
             world.provider.lose(f"lab-{key}")
         left = world.provider.names()
-        world.mended()
+        world.clear_failures()
         with pytest.raises(KubedrillError, match="nothing was changed") as caught:
             world.up(spec)
         assert world.provider.events == []
         assert world.provider.names() == left
-        said = str(caught.value)
+        message = str(caught.value)
         for key in lost:
-            assert f"lab-{key} is gone; its disk is left: disk of lab-{key}" in said
-        assert "kubedrill down --name lab" in said
+            assert f"lab-{key} is gone; its disk is left: disk of lab-{key}" in message
+        assert "kubedrill down --name lab" in message
         assert world.contexts() == ["lab"]
 
     def test_a_network_that_is_gone(self, world: World) -> None:
@@ -125,7 +125,7 @@ class TestNoMajority:
         for name in world.provider.names():
             world.provider.lose(name)
         world.provider.drop_network("lab")
-        world.mended()
+        world.clear_failures()
         with pytest.raises(NotFound, match="network of lab is gone") as caught:
             world.up()
         assert "lab-control-plane-1 is gone; its disk is left" in str(caught.value)
@@ -147,7 +147,7 @@ class TestNoMajority:
             KubedrillError, match="kubedrill remove-node control-plane-2 --name lab"
         ):
             losses.require_quorum(world.provider, two, node, clock=world.clock)
-        world.mended()
+        world.clear_failures()
         losses.require_quorum(world.provider, two, node)
 
 
@@ -161,7 +161,7 @@ def test_a_cluster_whose_disks_went_with_its_nodes_is_not_taken_for_an_interrupt
     world.provider.change("lab", {**known, metadata.WAS_READY: "yes"})
     for node in list(world.provider.nodes("lab")):
         node.remove()
-    world.mended()
+    world.clear_failures()
     with pytest.raises(KubedrillError, match="no control plane is left; nothing was changed"):
         world.up(spec)
     assert world.happened("remove", "network") == []
@@ -180,7 +180,7 @@ class TestEvidence:
             return read(node, path)
 
         monkeypatch.setattr(FakeNode, "read_tree", silent)
-        world.mended()
+        world.clear_failures()
         with pytest.raises(NoAnswer):
             world.up()
         assert world.provider.events == []
@@ -190,7 +190,7 @@ class TestEvidence:
     ) -> None:
         world.up()
         monkeypatch.setattr(FakeNode, "state", _gone("lab-worker-2", FakeNode.state))
-        world.mended()
+        world.clear_failures()
         world.up()
         assert made(world) == ["lab-worker-2"]
 

@@ -133,9 +133,9 @@ class TestRemoveNode:
         world.up()
         store(world, [pod("shop/debug", LAST, {}, owner="")], FILE)
         world.remove(LAST)
-        said = capsys.readouterr().out
-        assert "deleted PersistentVolume: /var/local-path/pv-1" in said
-        assert "pod shop/debug" in said
+        output = capsys.readouterr().out
+        assert "deleted PersistentVolume: /var/local-path/pv-1" in output
+        assert "pod shop/debug" in output
 
     def test_a_volume_on_the_host_survives(
         self, world: World, capsys: Capture, tmp_path: Any
@@ -181,10 +181,10 @@ class TestRemoveNode:
         )
         assert lost(world) == {}
         remove(world)
-        said = capsys.readouterr().out
+        output = capsys.readouterr().out
         assert (
             "kubectl --context kubedrill-lab --namespace shop delete --wait=false pvc/data pod/db-0"
-            in said
+            in output
         )
         world.add()
         store(world, [], "/srv/data/new")

@@ -145,9 +145,9 @@ class FakeDocker:
             self.sending = False
 
     def node(self) -> DockerNode:
-        engine: Any = Docker()
-        engine._connected_client = SimpleNamespace(api=self)
-        return DockerNode(engine, engine, "lab-worker-1", "worker", "", lambda *_: None)
+        docker: Any = Docker()
+        docker._connected_client = SimpleNamespace(api=self)
+        return DockerNode(docker, docker, "lab-worker-1", "worker", "", lambda *_: None)
 
 
 class TestLargeVolume:

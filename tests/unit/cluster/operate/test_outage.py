@@ -128,8 +128,8 @@ def test_tasks_that_need_the_api_say_so_at_once(world: World, task: str) -> None
 
 def test_status_says_it_in_its_first_line(world: World) -> None:
     silent(world, expired="apiserver.crt")
-    told = status.cluster_status(world.cluster).api
-    assert told == (
+    reported = status.cluster_status(world.cluster).api
+    assert reported == (
         f"certificates of lab have expired, the first one on {SINCE}; renew them: kubedrill start"
     )
 

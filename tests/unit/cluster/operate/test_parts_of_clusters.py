@@ -106,10 +106,10 @@ def test_docker_in_a_vm_needs_the_proxy(world: World, monkeypatch: pytest.Monkey
 
 @pytest.mark.usefixtures("mirror")
 def test_metallb_is_compiled_if_its_manifest_is_not_the_pinned_one(world: World) -> None:
-    said: list[str] = []
-    assert upstream.metallb_manifest(replace(world.up(), parts=OFFICIAL), said.append) == ""
-    assert said[0].startswith("compiling MetalLB, because")
-    assert said[0].endswith("is not the pinned file: HTTP status 404")
+    messages: list[str] = []
+    assert upstream.metallb_manifest(replace(world.up(), parts=OFFICIAL), messages.append) == ""
+    assert messages[0].startswith("compiling MetalLB, because")
+    assert messages[0].endswith("is not the pinned file: HTTP status 404")
 
 
 class TestUpgrade:

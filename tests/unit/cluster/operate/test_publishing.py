@@ -95,7 +95,7 @@ class TestSeveralFiles:
 
 
 class TestUp:
-    def test_a_lock_is_told_before_the_work(self, world: World, lock: Path) -> None:
+    def test_a_lock_is_reported_before_the_work(self, world: World, lock: Path) -> None:
         lock.touch()
         with pytest.raises(Busy, match="locked"):
             world.up()
@@ -134,20 +134,20 @@ class TestDown:
         assert read(config.read_text())["current-context"] == "work"
 
     @pytest.mark.parametrize(
-        ("before", "after_up", "told"),
+        ("before", "after_up", "expected"),
         [
             ("work", "kubedrill-lab", ["kubectl's current context is work again"]),
             ("", "kubedrill-lab", ["kubectl has no current context now"]),
             ("", "work", []),
         ],
     )
-    def test_a_change_of_the_context_is_told(
+    def test_a_change_of_the_context_is_reported(
         self,
         world: World,
         capsys: pytest.CaptureFixture[str],
         before: str,
         after_up: str,
-        told: list[str],
+        expected: list[str],
     ) -> None:
         config = world.folder / "kubeconfig"
         config.write_text(of_user("work", before))
@@ -156,7 +156,7 @@ class TestDown:
         config.write_text(config.read_text().replace(ours, f"current-context: {after_up}"))
         capsys.readouterr()
         down.down(world.provider, "lab", world.console)
-        assert re.findall("kubectl.*", capsys.readouterr().out) == told
+        assert re.findall("kubectl.*", capsys.readouterr().out) == expected
 
     def test_a_locked_kubeconfig_keeps_no_node(self, world: World, lock: Path) -> None:
         world.up()

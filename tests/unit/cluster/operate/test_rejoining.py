@@ -32,7 +32,7 @@ def reset(world: World, key: str) -> FakeNode:
     for path in list(node.disk):
         if path in reset_nodes.KUBEADM_FILES or path.endswith("admin.conf"):
             del node.disk[path]
-    world.mended()
+    world.clear_failures()
     return node
 
 
@@ -89,7 +89,7 @@ class TestReset:
         with pytest.raises(KubedrillError):
             world.up(THREE)
         assert commands(world, f"sh -c rm -f {JOINED_MARKER_FILE}") == []
-        world.mended()
+        world.clear_failures()
         world.up(THREE)
         assert [name for name, _ in commands(world, f"sh -c rm -f {JOINED_MARKER_FILE}")] == [
             node.name
@@ -143,7 +143,7 @@ class TestDeleted:
     def test_only_that_kubelet_is_restarted(self, world: World, capsys: Capture) -> None:
         world.up()
         world.kubernetes.registered.remove("lab-worker-1")
-        world.mended()
+        world.clear_failures()
         world.up()
         [(name, script)] = commands(world, "sh -c systemctl stop kubelet")
         assert name == "lab-worker-1"
@@ -159,7 +159,7 @@ class TestDeleted:
             world.kubernetes.unmarked.add(name)
         else:
             world.kubernetes.registered.remove(name)
-        world.mended()
+        world.clear_failures()
         world.up()
         [(_, taint)] = commands(world, "kubectl taint")
         assert taint.endswith(f"{name} node-role.kubernetes.io/control-plane:NoSchedule")
@@ -170,7 +170,7 @@ class TestDeleted:
         world: World,
     ) -> None:
         there = world.up()
-        world.mended()
+        world.clear_failures()
         world.kubernetes.api.clear()
         world.kubernetes.before_request["cluster"] = world.kubernetes.readyz
         with pytest.raises(TimedOut):

@@ -269,7 +269,7 @@ class TestControlPlanes:
             world.remove("control-plane-3")
         assert world.provider.events == []
 
-    def test_two_are_said_to_bear_the_loss_of_none(
+    def test_two_are_reported_to_bear_the_loss_of_none(
         self, world: World, capsys: pytest.CaptureFixture[str]
     ) -> None:
         world.up(workers=1)

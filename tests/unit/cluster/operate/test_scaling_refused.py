@@ -53,7 +53,7 @@ class TestRefused:
         assert len(world.there.nodes) == 4
         assert world.provider.events == [], "nor is it drained"
 
-    def test_computers_of_an_external_etcd(self, world: World) -> None:
+    def test_nodes_of_an_external_etcd(self, world: World) -> None:
         members = [
             cast(Node, SimpleNamespace(name=f"lab-etcd-{number}", state=lambda: "running"))
             for number in (1, 2, 3)

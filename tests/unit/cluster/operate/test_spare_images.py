@@ -17,7 +17,7 @@ from kubedrill.system import shell
 AGNHOST = "registry.k8s.io/e2e-test-images/agnhost:2.66"
 
 
-class FakeEngine:
+class FakeDocker:
     """Has one image."""
 
     def has_image(self, tag: str) -> bool:
@@ -52,19 +52,19 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ],
 )
 def test_who_is_meant(typed: str, meant: str | None) -> None:
-    assert spare_images.match_name(typed, "1.37", FakeEngine()) == meant  # type: ignore[arg-type]
+    assert spare_images.match_name(typed, "1.37", FakeDocker()) == meant  # type: ignore[arg-type]
 
 
 def test_a_file_of_that_name_comes_first(tmp_path: Path) -> None:
     (tmp_path / "agnhost").write_text("an archive")
-    assert spare_images.match_name("agnhost", "1.37", FakeEngine()) is None  # type: ignore[arg-type]
+    assert spare_images.match_name("agnhost", "1.37", FakeDocker()) is None  # type: ignore[arg-type]
 
 
 def test_an_image_of_the_user_needs_no_go(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         spare_images.go_toolchain, "go_command", lambda: pytest.fail("Go was asked")
     )
-    assert spare_images.match_name("mine/agnhost:1", "1.37", FakeEngine()) is None  # type: ignore[arg-type]
+    assert spare_images.match_name("mine/agnhost:1", "1.37", FakeDocker()) is None  # type: ignore[arg-type]
 
 
 def cluster(source: str, **has: bool) -> Any:
@@ -112,8 +112,8 @@ def test_only_nodes_that_lack_it_get_it(
     monkeypatch.setattr(components, "build", build)
     monkeypatch.setattr(components, "go_version", lambda: "go version go1.26.8 linux/amd64")
     monkeypatch.setattr(load, "archive", archive)
-    said = list[str]()
-    spare_images.load_into_nodes(cluster(source, **has), spare_images.AGNHOST, said.append)
+    messages = list[str]()
+    spare_images.load_into_nodes(cluster(source, **has), spare_images.AGNHOST, messages.append)
     assert brought == get
     assert built == (["kubernetes-1.37+agnhost"] if get else [])
-    assert said == ([f"{AGNHOST} is on {', '.join(get)}"] if get else [])
+    assert messages == ([f"{AGNHOST} is on {', '.join(get)}"] if get else [])

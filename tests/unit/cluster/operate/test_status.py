@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from fake_kubernetes import ADMIN
 from fake_node import Stored
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cli.commands import status as status_command
 from kubedrill.cluster.kube.client import ApiUnavailable, NodeSnapshot
@@ -42,7 +42,7 @@ class World:
         )
         self.ready = {f"hollow-{number}": True for number in range(1, hollow + 1)}
         self.platform = Platform(
-            FakeEngine(self.provider), self.provider, frozenset(), Environment(self.api)
+            FakeDocker(self.provider), self.provider, frozenset(), Environment(self.api)
         )
         self.node = NodeSnapshot(
             "lab-control-plane-1", True, "", True, False, (), "172.28.0.11", "v1.37.2"
@@ -57,7 +57,7 @@ class World:
         return self
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
-        """Those that are computers."""
+        """Those that are machines."""
         self.asked.append("nodes")
         return (self.node,)
 
@@ -160,11 +160,11 @@ def test_printed(world: World, capsys: Capture) -> None:
     assert "hollow nodes: 1000 of 1000 are Ready\n" in capsys.readouterr().out
     world.ready = dict.fromkeys(world.ready, False)
     assert status_command.status(Console(), "lab", as_json=True) == 1
-    (told,) = json.loads(capsys.readouterr().out)
-    assert (told["hollow_ready"], told["hollow"], told["healthy"]) == (0, 1000, False)
+    (reported,) = json.loads(capsys.readouterr().out)
+    assert (reported["hollow_ready"], reported["hollow"], reported["healthy"]) == (0, 1000, False)
 
 
-def test_hollow_nodes_that_nobody_was_asked_for_are_not_said_to_be_away() -> None:
+def test_hollow_nodes_that_nobody_was_asked_for_are_not_reported_as_away() -> None:
     """kwok need not be dead where the API is: what the API does says what to do."""
     away = status.ClusterStatus("lab", "v1.37.2", "https://x", "lab is stopped", False, (), 100)
     assert away.hollow_summary == "hollow nodes: 100, state unknown"

@@ -1,4 +1,4 @@
-"""What `doctor` says of the engine and of the addresses, before `up` fails of them."""
+"""What `doctor` says of Docker and of the addresses, before `up` fails of them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from fake_host import FakeHost, use_fake_host
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 
 from kubedrill.cli.commands import operations
 from kubedrill.cluster.config.spec import ClusterSpec, load_mapping
@@ -23,8 +23,8 @@ from kubedrill.system.terminal.console import Console
 OUT_OF_REACH = docker_check.DockerLocation("in a container without a router", "")
 
 
-class Machine(FakeEngine):
-    """A computer on which nothing speaks against a cluster, until a test changes that."""
+class Machine(FakeDocker):
+    """A host on which nothing speaks against a cluster, until a test changes that."""
 
     def __init__(self) -> None:
         super().__init__(FakeProvider())
@@ -57,7 +57,7 @@ def test_a_good_one(machine: Machine) -> None:
     )
 
 
-def test_an_engine_that_refuses_or_is_elsewhere(
+def test_a_docker_that_refuses_or_is_elsewhere(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(trial, "why_privileges_refused", lambda *_: "403 Forbidden")
@@ -77,9 +77,9 @@ def test_networks_of_a_company(machine: Machine) -> None:
 
 
 def test_addresses_that_cannot_work(machine: Machine) -> None:
-    machine.told = {"DefaultAddressPools": [{"Base": "10.200.0.0/26", "Size": 28}]}
+    machine.reported_info = {"DefaultAddressPools": [{"Base": "10.200.0.0/26", "Size": 28}]}
     assert machine.rows()["addresses"][0] == "fail"
-    machine.told = {}
+    machine.reported_info = {}
     machine.host = FakeHost(resolvers=("10.250.0.53",))
     assert (
         machine.rows(load_mapping({"podSubnet": "10.250.0.0/16"}, source="a"))["addresses"][0]
@@ -87,7 +87,7 @@ def test_addresses_that_cannot_work(machine: Machine) -> None:
     )
 
 
-def test_a_silent_engine_has_a_row_elsewhere(
+def test_a_silent_docker_has_a_row_elsewhere(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def silent() -> Sequence[Mapping[str, Any]]:
@@ -113,7 +113,7 @@ def test_a_cluster_out_of_reach_is_not_started(
         operations.start(Console(), "lab")
 
 
-def test_an_empty_engine_elsewhere_gets_the_rootfs(
+def test_an_empty_docker_elsewhere_gets_the_rootfs(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made: list[str] = []

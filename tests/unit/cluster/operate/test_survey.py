@@ -197,8 +197,8 @@ def test_the_survey_asks_a_running_control_plane_for_all_namespaces() -> None:
 
 
 def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
-    said: list[str] = []
-    console = SimpleNamespace(say=said.append)
+    messages: list[str] = []
+    console = SimpleNamespace(say=messages.append)
     data = [Data("a pod", needs_permission=False), Data("a volume", "/srv/\x1b")]
     with pytest.raises(DataInTheWay, match="removing it would delete data") as refused:
         node_data.require_allowed(
@@ -207,9 +207,9 @@ def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
     assert list(refused.value.evidence) == ["a pod", "a volume: /srv/ "]
     assert list(refused.value.todo) == ["copy", "to delete the data: remove --delete-data"]
     node_data.require_allowed(data[:1], "removing it", "remove", console, allowed=False)
-    assert said == ["removing it deletes: a pod"]
+    assert messages == ["removing it deletes: a pod"]
     node_data.require_allowed(data, "removing it", "remove", console, allowed=True)
-    assert len(said) == 3
+    assert len(messages) == 3
 
 
 @pytest.mark.parametrize(

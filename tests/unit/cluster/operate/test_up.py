@@ -52,13 +52,13 @@ class TestUp:
 
     def test_what_it_took_is_recorded_once(self, world: World) -> None:
         world.up(ClusterSpec(control_planes=3, workers=1))
-        world.mended()
+        world.clear_failures()
         world.up(ClusterSpec(control_planes=3, workers=1))
         (record,) = history.read()
         assert (record.name, record.cluster) == ("bring-up", "3+1 docker iptables")
         assert 0 <= record.figures["took"] < 60
 
-    def test_how_busy_the_computer_was_is_recorded_too(
+    def test_how_busy_the_host_was_is_recorded_too(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         watch = cpu.Stopwatch
@@ -126,7 +126,7 @@ class TestUp:
     @pytest.mark.parametrize(
         "missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})]
     )
-    def test_what_the_engine_lacks_is_in_the_configuration(
+    def test_what_docker_lacks_is_in_the_configuration(
         self, world: World, missing: frozenset[str]
     ) -> None:
         lab = replace(world.lab, missing=missing)
@@ -141,7 +141,7 @@ class TestUp:
         assert network is not None
         assert network.subnet == "172.28.2.0/24"
 
-    def test_pods_and_services_keep_away_from_this_computers_networks(
+    def test_pods_and_services_keep_away_from_this_hosts_networks(
         self, world: World, capsys: pytest.CaptureFixture[str]
     ) -> None:
         world.docker.host = FakeHost(
@@ -153,22 +153,24 @@ class TestUp:
         assert (
             "10.244.0.0/16 is in use here: the name server 10.244.0.53" in capsys.readouterr().out
         )
-        world.mended()
+        world.clear_failures()
         assert world.up().spec == found.spec
         assert world.happened("create", "remove", "network") == []
 
-    def test_nodes_get_addresses_of_the_engines_pools(self, world: World) -> None:
-        world.docker.told = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}]}
+    def test_nodes_get_addresses_of_dockers_pools(self, world: World) -> None:
+        world.docker.reported_info = {
+            "DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}]
+        }
         assert {node.address.rpartition(".")[0] for node in world.up().nodes} == {"10.200.0"}
 
-    def test_an_engine_that_cannot_run_nodes_is_refused_before_the_work(self, world: World) -> None:
-        world.docker.told = {"SecurityOptions": ["name=userns"]}
+    def test_a_docker_that_cannot_run_nodes_is_refused_before_the_work(self, world: World) -> None:
+        world.docker.reported_info = {"SecurityOptions": ["name=userns"]}
         with pytest.raises(MissingPrerequisite, match="cannot run nodes"):
             world.up()
         assert world.builds.requests == []
         assert world.provider.events == []
 
-    def test_a_full_disk_is_told_before_the_work(
+    def test_a_full_disk_is_reported_before_the_work(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(
@@ -183,7 +185,7 @@ class TestUp:
         world.up(merge=False)
         assert not (world.folder / "kubeconfig").exists()
 
-    def test_a_broken_kubeconfig_is_told_before_the_work(self, world: World) -> None:
+    def test_a_broken_kubeconfig_is_reported_before_the_work(self, world: World) -> None:
         (world.folder / "kubeconfig").write_text("{[")
         with pytest.raises(KubedrillError):
             world.up()
@@ -192,7 +194,7 @@ class TestUp:
 
     def test_the_same_again_changes_nothing(self, world: World) -> None:
         first = world.up()
-        world.mended()
+        world.clear_failures()
         again = world.up()
         assert (again.api_port, [node.name for node in again.nodes]) == (
             first.api_port,
@@ -223,7 +225,7 @@ class TestUp:
         assert waited == []
         for name in ("lab-control-plane-1", "lab-worker-2"):
             getattr(world.provider.node(name), off)()
-        world.mended()
+        world.clear_failures()
         world.up()
         assert waited == [[] if off == "pause" else ["lab-control-plane-1", "lab-worker-2"]]
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
@@ -242,7 +244,7 @@ class TestUp:
     def test_one_that_differs_is_refused_and_nothing_is_changed(self, world: World) -> None:
         world.up()
         before = (world.folder / "kubeconfig").read_text()
-        world.mended()
+        world.clear_failures()
         with pytest.raises(InvalidSpec) as caught:
             world.up(ClusterSpec(workers=3, proxy_mode="nftables"))
         assert "workers: 2 now, 3 requested" in caught.value.evidence

@@ -30,7 +30,7 @@ def test_nodes_without_kubernetes(world: World) -> None:
 @pytest.mark.parametrize("again", [{}, {"bare": True}])
 def test_up_leaves_the_learners_work_alone(world: World, again: dict[str, bool]) -> None:
     world.up(THREE, bare=True)
-    world.mended()
+    world.clear_failures()
     with pytest.raises(KubedrillError, match="unfinished installation by hand") as caught:
         world.up(THREE, **again)
     assert caught.value.todo == ("continue: kubedrill course --check",)
@@ -39,7 +39,7 @@ def test_up_leaves_the_learners_work_alone(world: World, again: dict[str, bool])
 
 def test_a_cluster_that_exists_is_not_replaced(world: World) -> None:
     world.up()
-    world.mended()
+    world.clear_failures()
     with pytest.raises(KubedrillError, match="already exists"):
         world.up(bare=True)
     assert world.provider.events == []

@@ -143,7 +143,7 @@ class TestRefused:
             == []
         )
 
-    def test_a_cluster_without_a_network_plugin_is_told_to_get_one(
+    def test_a_cluster_without_a_network_plugin_is_advised_to_get_one(
         self, make: type[World], monkeypatch: pytest.MonkeyPatch
     ) -> None:
         world = made(make, 1, 1)

@@ -90,14 +90,14 @@ class TestCutOff:
             *(f"{node}: pgrep" for node in nodes),
             "control-plane-1: kubeadm upgrade",
         ]
-        said = capsys.readouterr().out
+        output = capsys.readouterr().out
         assert (
             "lab-control-plane-1: kubeadm still runs there, of a run that was cut off: "
-            "412 kubeadm upgrade" in said
+            "412 kubeadm upgrade" in output
         )
-        assert "lab-control-plane-2: kubeadm still runs" not in said
+        assert "lab-control-plane-2: kubeadm still runs" not in output
 
-    def test_one_that_does_not_end_is_told_and_nothing_changed(self, make: type[World]) -> None:
+    def test_one_that_does_not_end_is_reported_and_nothing_changed(self, make: type[World]) -> None:
         world = made(make, 1, 1)
         world.run_cut_off()
         world.left = {"lab-worker-1": 10**6}

@@ -1,4 +1,4 @@
-"""An upgrade where etcd has computers of its own: they get their kubelets one after another,
+"""An upgrade where etcd has hosts of its own: they get their kubelets one after another,
 and never are two away.
 """
 
@@ -24,7 +24,7 @@ ALL = "".join(f"https://{name}:2379 is healthy: successfully\n" for name in MEMB
 
 @pytest.fixture
 def world(make: type[World]) -> World:
-    """A control plane, a worker, and three computers for etcd."""
+    """A control plane, a worker, and three hosts for etcd."""
     return made(make, 1, 1, "external")
 
 
@@ -65,7 +65,7 @@ class TestOrder:
         monkeypatch: pytest.MonkeyPatch,
         capsys: pytest.CaptureFixture[str],
     ) -> None:
-        for one, told in (
+        for one, expected in (
             (world, "2 nodes, 3 etcd nodes, API"),
             (made(make, 3, 1), "4 nodes, API"),
         ):
@@ -77,7 +77,7 @@ class TestOrder:
                 lambda *_, one=one, **__: (BUILT, one.cargo),
             )
             operations.upgrade(Console(), NEW, "lab")
-            assert f"lab now has Kubernetes {AFTER}: {told}" in capsys.readouterr().out
+            assert f"lab now has Kubernetes {AFTER}: {expected}" in capsys.readouterr().out
 
 
 class TestRefused:
@@ -114,15 +114,15 @@ class TestCutOff:
             world.run()
             assert set(world.etcd.kubelets.values()) == {AFTER}, number
             assert world.there.upgrading == ""
-        assert cut > 5, "among the computers of etcd, too"
+        assert cut > 5, "among the nodes of etcd, too"
 
     def test_what_is_done_is_not_done_twice(self, world: World) -> None:
         world.run()
         for name in MEMBERS[:2]:
             assert upgrade_etcd.DONE.format(version=AFTER) in world.provider.node(name).disk
         world.provider.events.clear()
-        computers = upgrade._UpgradeSteps(world.there, Console(), "", "")._etcd
-        computers.upgrade(AFTER, lambda _: None)
+        etcd_nodes = upgrade._UpgradeSteps(world.there, Console(), "", "")._etcd
+        etcd_nodes.upgrade(AFTER, lambda _: None)
         assert world.order("restart kubelet") == []
 
 
@@ -138,5 +138,5 @@ class TestCutOff:
     ],
 )
 def test_when_a_member_is_settled(containers: str, health: str, passed: float, ok: bool) -> None:
-    said = Result(0 if health == ALL else 1, f"{containers}\n{health}", "")
-    assert check_settled(said, frozenset({"0a"}), 3, passed)[0] is ok
+    result = Result(0 if health == ALL else 1, f"{containers}\n{health}", "")
+    assert check_settled(result, frozenset({"0a"}), 3, passed)[0] is ok

@@ -10,9 +10,9 @@ from kubedrill.cluster.operate.health import usage
 from kubedrill.system.shell import Result
 
 
-def node(**said: Result) -> FakeNode:
+def node(**results: Result) -> FakeNode:
     def answer(_node: FakeNode, call: Call) -> Result:
-        return said[call.argv[0] if call.argv[0] in said else "sh"]
+        return results[call.argv[0] if call.argv[0] in results else "sh"]
 
     provider = FakeProvider(script=answer)
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))

@@ -105,15 +105,15 @@ def test_checkpoint_and_restore_name_what_they_leave_out(
         "lab", replace(world.nodes[-1].spec, name="lab-worker-3", address="172.28.0.103")
     )
     operations.restore(Console(), "clean", "lab")
-    said = " ".join(capsys.readouterr().out.split())
-    assert said.index("volume run of pod shop/db") < said.index(": stopped")
+    output = " ".join(capsys.readouterr().out.split())
+    assert output.index("volume run of pod shop/db") < output.index(": stopped")
     assert (
         "not in the checkpoint: the mount /keep (in nodes: "
-        "/var/local-path), with the data of Persistent" in said
+        "/var/local-path), with the data of Persistent" in output
     )
-    assert "not restored, and left as it is: the mount /keep" in said
-    assert "added after the checkpoint, with their disks: lab-worker-3" in said
-    assert "/src" not in said
+    assert "not restored, and left as it is: the mount /keep" in output
+    assert "added after the checkpoint, with their disks: lab-worker-3" in output
+    assert "/src" not in output
 
 
 @pytest.mark.skipif(not Path("/dev/shm").is_mount(), reason="needs a file system in memory")

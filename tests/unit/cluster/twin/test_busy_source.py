@@ -131,7 +131,7 @@ def read_node_names() -> list[str]:
     return [node.name for node in survey.nodes or ()]
 
 
-def test_like_waits_as_told_and_reads_compressed_pages(api: BusyApi, pauses: list[float]) -> None:
+def test_like_waits_as_asked_and_reads_compressed_pages(api: BusyApi, pauses: list[float]) -> None:
     api.refusals = [(429, "3"), (504, "1")]
     assert len(set(read_node_names())) == NODE_COUNT
     assert pauses == [3, 1]

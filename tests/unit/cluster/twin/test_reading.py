@@ -37,8 +37,8 @@ def test_hand_edits_stay_on_their_nodes_and_out_of_the_config_maps(
     source.container("c", "kube-scheduler")["resources"] = resources
     source.container("c", "kube-scheduler")["command"].remove("--leader-elect=true")
     source.add_node("x", maxPods=50, featureGates={"SomeGate": False})
-    said: list[str] = []
-    spec = source.twin(tmp_path, said.append)
+    messages: list[str] = []
+    spec = source.twin(tmp_path, messages.append)
     assert list_edits(spec) == [
         "etcd --election-timeout=2500 on all control planes",
         "kube-apiserver --max-requests-inflight=800 on control-plane-2",
@@ -48,10 +48,10 @@ def test_hand_edits_stay_on_their_nodes_and_out_of_the_config_maps(
         "kubelet maxPods=50 on worker-2",
     ]
     assert "election-timeout" not in str(spec.extra_args)
-    (uneven,) = (line for line in said if line.startswith("the control planes differ in"))
+    (uneven,) = (line for line in messages if line.startswith("the control planes differ in"))
     assert "max-requests-inflight" in uneven
     assert "election-timeout" not in uneven
-    assert "survives: true" in said[-1]
+    assert "survives: true" in messages[-1]
 
 
 def test_a_setting_of_the_config_maps_is_no_edit(source: SourceCluster, tmp_path: Path) -> None:
@@ -62,11 +62,13 @@ def test_a_setting_of_the_config_maps_is_no_edit(source: SourceCluster, tmp_path
     source.add_flag("ab", "etcd", "--election-timeout=2500")
     for live in source.kubelets.values():
         live.update(nodeStatusUpdateFrequency="1m0s", nodeStatusReportFrequency="1m0s")
-    said: list[str] = []
-    spec = source.twin(tmp_path, said.append)
+    messages: list[str] = []
+    spec = source.twin(tmp_path, messages.append)
     assert spec.extra_args["etcd"] == {"election-timeout": "2500"}
-    assert "lags behind the ConfigMaps: etcd without --election-timeout on control-plane-3" in said
-    assert not [line for line in said if "hand edit" in line]
+    assert (
+        "lags behind the ConfigMaps: etcd without --election-timeout on control-plane-3" in messages
+    )
+    assert not [line for line in messages if "hand edit" in line]
 
 
 def test_planted_secrets_and_addresses_arrive_nowhere(
@@ -93,10 +95,10 @@ def test_planted_secrets_and_addresses_arrive_nowhere(
         proxy["nodePortAddresses"] = ["10.9.8.0/24"]
     source.config_maps["coredns"]["Corefile"] += "planted:53 {\n forward . 10.9.8.7\n}\n"
 
-    said: list[str] = []
-    spec = source.twin(tmp_path, said.append)
+    messages: list[str] = []
+    spec = source.twin(tmp_path, messages.append)
     everything = " ".join(
-        [*said, spec.to_json(), *(file.read_text() for file in tmp_path.iterdir())]
+        [*messages, spec.to_json(), *(file.read_text() for file in tmp_path.iterdir())]
     )
     assert "planted" not in everything
     assert "10.9.8." not in everything
@@ -108,7 +110,7 @@ def test_planted_secrets_and_addresses_arrive_nowhere(
         "extraEnvs",
         "nodePortAddresses",
     ):
-        assert [line for line in said if line.startswith("left out") and name in line], name
+        assert [line for line in messages if line.startswith("left out") and name in line], name
     assert "oidc-issuer-url" in [edit.name for edit in spec.imported.lacking["control-plane-1"]]
 
 

@@ -131,10 +131,10 @@ def test_variables_and_sidecars_are_edits(source: SourceCluster, tmp_path: Path)
 
 def test_an_edit_of_a_dropped_control_plane_fails(source: SourceCluster, tmp_path: Path) -> None:
     source.add_flag("b", API_SERVER, INFLIGHT)
-    said: list[str] = []
-    spec = source.twin(tmp_path, said.append, controlPlanes=1)
+    messages: list[str] = []
+    spec = source.twin(tmp_path, messages.append, controlPlanes=1)
     assert Upgrade(spec).judge() == ("failed", [INFLIGHT_NAME])
-    assert f"{INFLIGHT} on control-plane-2: the twin has no such node" in str(said)
+    assert f"{INFLIGHT} on control-plane-2: the twin has no such node" in str(messages)
 
 
 def test_edits_of_workers_that_do_not_fit_fail(source: SourceCluster, tmp_path: Path) -> None:

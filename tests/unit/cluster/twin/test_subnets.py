@@ -32,10 +32,10 @@ def test_a_pod_subnet_that_overlaps_is_replaced(
     source: SourceCluster, tmp_path: Path, pods: str, services: str, replaced: str
 ) -> None:
     set_subnets(source, pods, services)
-    said: list[str] = []
-    spec = source.twin(tmp_path, said.append)
+    messages: list[str] = []
+    spec = source.twin(tmp_path, messages.append)
     assert ",".join(spec.service_subnets()) == services
-    (line,) = [line for line in said if " replaces " in line]
+    (line,) = [line for line in messages if " replaces " in line]
     assert line.startswith(f"{replaced}, which overlaps serviceSubnet")
 
 

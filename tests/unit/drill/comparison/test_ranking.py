@@ -32,7 +32,7 @@ def ranked(**values: list[float | Measurement | None]) -> Ranking:
 
 
 @pytest.mark.parametrize(
-    ("a", "b", "said"),
+    ("a", "b", "expected"),
     [
         (QUICK, SLOW, "a is better than b in 1 figure"),
         (SLOW, QUICK, "b is better than a in 1 figure"),
@@ -51,10 +51,10 @@ def ranked(**values: list[float | Measurement | None]) -> Ranking:
         (QUICK, [*SLOW[:4], Measurement(40, 3, 40)], "their bounds are not 0.5 s apart"),
     ],
 )
-def test_conclusion(a: list[float | None], b: list[float | None], said: str) -> None:
+def test_conclusion(a: list[float | None], b: list[float | None], expected: str) -> None:
     ranking = ranked(a=a, b=b)
-    assert said in wording.conclude(ranking)[0]
-    assert ("better" in wording.tabulate(ranking)[0]) == ("is better" in said)
+    assert expected in wording.conclude(ranking)[0]
+    assert ("better" in wording.tabulate(ranking)[0]) == ("is better" in expected)
 
 
 @pytest.mark.parametrize(("runs", "figures"), [(3, 1), (4, 3), (5, 6), (5, 40)])

@@ -115,12 +115,12 @@ def test_the_result_says_if_runs_began_differently(play: Play, later: dict, is_a
     result, saved = play(runs, "--drill-repeat=2")
     assert [run["placement"] for run in saved["runs"]] == placements
     assert ("did not begin alike" not in str(result.stdout)) == is_alike
-    said = "shop/web had 2 pods on 2 nodes (1+1) before run 1, and 2 pods on 1 node before run 2"
-    assert is_alike or said in str(result.stdout)
+    message = "shop/web had 2 pods on 2 nodes (1+1) before run 1, and 2 pods on 1 node before run 2"
+    assert is_alike or message in str(result.stdout)
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
         ("--compare workers=2,3 --compare kubernetes=1.34,1.35", "--compare was given twice"),
         ("--compare workers=2 3", "'3' is no drill, and --compare ends at the space"),
@@ -128,12 +128,12 @@ def test_the_result_says_if_runs_began_differently(play: Play, later: dict, is_a
     ],
 )
 def test_a_slip_in_compare_is_named(
-    typed: str, said: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    typed: str, message: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     FakeChild(monkeypatch)
     with pytest.raises(SystemExit):
         main.program().run(["kubedrill", "scenario", "ha-failover", "--fresh", *typed.split()])
-    assert said in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 def test_a_cluster_that_cannot_be_used_is_refused_once(
@@ -151,7 +151,7 @@ def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "said"),
+    ("given", "message"),
     [
         ({"repeat": "0"}, "from 1 to 100"),
         ({"repeat": ""}, "from 1 to 100"),
@@ -169,10 +169,10 @@ def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
     ],
 )
 def test_a_mistake_is_refused_before_the_first_run(
-    given: dict[str, Any], said: str, monkeypatch: pytest.MonkeyPatch
+    given: dict[str, Any], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     FakeChild(monkeypatch)
-    with pytest.raises(InvalidSpec, match=said):
+    with pytest.raises(InvalidSpec, match=message):
         run_scenario([] if "everything" in given else ["ha-failover"], **given)
 
 

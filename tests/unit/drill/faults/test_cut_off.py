@@ -31,7 +31,7 @@ class TestKilled:
     def test_while_it_heals(self, world: World, point: int) -> None:
         with pytest.raises(Killed):
             broken_while(world, BOTH, lambda: world.dies_at(point), Killed())
-        world.mended()
+        world.clear_failures()
         if point < 4:
             assert not world.journal.is_empty(), "not forgotten before it was verified"
         heal(world.cluster, world.later())
@@ -41,13 +41,13 @@ class TestKilled:
     def test_with_several_faults(self, world: World, no_heal: None) -> None:
         for fault in (BOTH, KillNode("worker-1"), PauseNode("control-plane-1")):
             broken_while(world, fault, lambda: None)
-        told: list[str] = []
-        assert heal(world.cluster, world.later(), told.append) == [
+        messages: list[str] = []
+        assert heal(world.cluster, world.later(), messages.append) == [
             "healed: pause the node control-plane-1",
             "healed: kill the node worker-1",
             "healed: drop all packets that worker-1, worker-2 should forward",
         ]
-        assert told[0] == "healing: pause the node control-plane-1"
+        assert messages[0] == "healing: pause the node control-plane-1"
         assert not world.broken
         assert [node.state() for node in world.cluster.nodes] == ["running"] * 6
         assert heal(world.cluster, world.journal) == []

@@ -66,7 +66,7 @@ def test_a_run_that_is_killed_at_any_command(
             done = True
         except Killed:
             done = False
-        place.mended()
+        place.clear_failures()
         (entries, _), before = place.later().read(), len(place.lines())
         heal(place.cluster, place.journal)
         assert place.journal.is_empty()

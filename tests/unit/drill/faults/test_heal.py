@@ -8,7 +8,7 @@ from typing import Any, cast
 import faulty_world
 import pytest
 from fake_node import Call, FakeNode
-from fake_provider import FakeEngine
+from fake_provider import FakeDocker
 from faulty_world import BOTH, DEAD, NO, OK, World, broken_while
 
 from kubedrill.cli.commands import heal as heal_command
@@ -37,14 +37,14 @@ class TestHeal:
     def test_nothing_to_do(self, world: World) -> None:
         assert heal(world.cluster, world.journal) == []
 
-    def test_an_undo_that_fails_is_told_and_kept(self, world: World) -> None:
+    def test_an_undo_that_fails_is_reported_and_kept(self, world: World) -> None:
         with pytest.raises(HealFailed) as caught, inject(BOTH, world.cluster, world.journal):
             world.fails("while iptables", "worker-2")
         assert caught.value.during is None
         assert "gave up after" in str(caught.value)
         assert "kubedrill heal" in str(caught.value)
         assert not world.journal.is_empty()
-        world.mended()
+        world.clear_failures()
         assert len(heal(world.cluster, world.journal)) == 1
         assert not world.broken
         assert world.journal.is_empty()
@@ -89,7 +89,7 @@ class TestHeal:
             "drop all packets that worker-2 should forward (not healed, on purpose)"
         ]
 
-    def test_a_broken_file_is_told_after_all_else_is_healed(self, world: World) -> None:
+    def test_a_broken_file_is_reported_after_all_else_is_healed(self, world: World) -> None:
         with inject(NotUndone(KillNode("worker-1")), world.cluster, world.journal):
             pass
         (world.later().folder / "0000-bad.json").write_text("{")
@@ -120,7 +120,7 @@ class TestHeal:
             world.provider.node("lab-control-plane-1").remove()
         assert world.journal.is_empty()
 
-    def test_what_a_boot_mends_needs_none_on_a_node_that_is_off(self, world: World) -> None:
+    def test_what_a_boot_fixes_needs_none_on_a_node_that_is_off(self, world: World) -> None:
         with inject(BOTH, world.cluster, world.journal):
             world.provider.node("lab-worker-1").kill()
         assert world.journal.is_empty()
@@ -141,12 +141,12 @@ class TestHeal:
         assert world.provider.node("lab-worker-1").state() == "stopped"
 
     def test_left_out(self, world: World) -> None:
-        told: list[str] = []
-        with inject(NotUndone(KillNode("worker-1")), world.cluster, world.journal, told.append):
+        messages: list[str] = []
+        with inject(NotUndone(KillNode("worker-1")), world.cluster, world.journal, messages.append):
             pass
         assert world.provider.node("lab-worker-1").state() == "stopped"
-        assert told[-1] == "left as it is: kill the node worker-1 (not healed, on purpose)"
-        assert heal(world.cluster, world.journal, told.append) != []
+        assert messages[-1] == "left as it is: kill the node worker-1 (not healed, on purpose)"
+        assert heal(world.cluster, world.journal, messages.append) != []
         assert world.provider.node("lab-worker-1").state() == "running"
 
     def test_half_of_what_is_left_out_is_healed(self, world: World) -> None:
@@ -163,7 +163,7 @@ class TestCommand:
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
         monkeypatch.setattr(
             "kubedrill.cluster.operate.cluster.local_platform",
-            lambda _: Platform(FakeEngine(world.provider), world.provider, frozenset()),
+            lambda _: Platform(FakeDocker(world.provider), world.provider, frozenset()),
         )
         monkeypatch.setattr("kubedrill.cluster.operate.cluster.attach", lambda *_: world.cluster)
         world.journal = Journal.of("lab")
@@ -194,7 +194,7 @@ class TestCommand:
         assert place.provider.node("lab-worker-1").state() == "running"
 
     @pytest.mark.parametrize("name", ["lab", ""])
-    def test_an_engine_that_a_killed_run_left_off_is_started_first(
+    def test_a_docker_that_a_killed_run_left_off_is_started_first(
         self,
         place: World,
         no_heal: None,

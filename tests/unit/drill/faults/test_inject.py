@@ -34,7 +34,7 @@ class TestInject:
     @pytest.mark.parametrize(
         "fault", [KillNode("worker-1"), StopNode("worker-1"), PauseNode("worker-1")]
     )
-    def test_computers(self, world: World, fault: Fault) -> None:
+    def test_nodes(self, world: World, fault: Fault) -> None:
         node = world.provider.node("lab-worker-1")
         with inject(fault, world.cluster, world.journal) as entry:
             assert node.state() != "running"
@@ -128,12 +128,14 @@ class TestInject:
             ("start", "lab-worker-1"),
         ]
 
-    def test_what_is_told(self, world: World) -> None:
-        told: list[str] = []
+    def test_what_is_reported(self, world: World) -> None:
+        messages: list[str] = []
         world.fails("netem")
-        with inject(PacketLoss("worker-1", 20), world.cluster, world.journal, told.append) as entry:
+        with inject(
+            PacketLoss("worker-1", 20), world.cluster, world.journal, messages.append
+        ) as entry:
             assert entry.means == "nftables, on incoming packets"
-        assert told == [
+        assert messages == [
             "injected: lose 20 % of the packets of worker-1 (by nftables, on incoming packets)",
             "healed: lose 20 % of the packets of worker-1",
         ]
@@ -178,7 +180,7 @@ class TestRefused:
             (Cordon("worker-1"), "unschedulable"),
         ],
     )
-    def test_what_is_broken_already_is_not_ours_to_mend(
+    def test_what_is_broken_already_is_not_ours_to_fix(
         self, world: World, fault: Fault, fails: str
     ) -> None:
         world.fails(fails)

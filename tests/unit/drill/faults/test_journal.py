@@ -125,7 +125,7 @@ class TestFiles:
             lambda text: json.dumps({**json.loads(text), "owner": None}),
         ],
     )
-    def test_a_broken_file_is_told_and_the_others_are_read(
+    def test_a_broken_file_is_reported_and_the_others_are_read(
         self, notes: Journal, spoil: object
     ) -> None:
         first, second = entry_of(notes), entry_of(notes)

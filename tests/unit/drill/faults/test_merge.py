@@ -90,7 +90,7 @@ def test_other_text_goes_by_its_lines() -> None:
     ],
     ids=["the same line", "the same gap", "no line end", "no YAML any more"],
 )
-def test_edits_that_cannot_be_told_apart(before: str, written: str, current: str) -> None:
+def test_edits_that_cannot_be_distinguished(before: str, written: str, current: str) -> None:
     with pytest.raises(Overlap):
         revert_change(before, written, current)
 

@@ -26,7 +26,7 @@ def test_the_api_may_be_down_by_a_fault_of_this_run(world: World, error: str) ->
         let_kubectl_fail(world, error)
         with inject(POD, world.cluster, world.journal):
             assert len(world.journal.read()[0]) == 2
-            world.mended()
+            world.clear_failures()
 
 
 def test_it_must_not_be_down_before_the_first_fault(world: World) -> None:

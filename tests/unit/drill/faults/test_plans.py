@@ -178,7 +178,7 @@ class TestPlans:
             "lab-load-balancer",
         )
 
-    def test_the_engine_under_all(self, world: World) -> None:
+    def test_docker_under_all(self, world: World) -> None:
         """No node can stop it: what is on disk is that they are to run,
         and the undo starts those that do not.
         """
@@ -187,7 +187,7 @@ class TestPlans:
         made = plan(world, fault)
         assert made.inject == ()
         assert words(made.undo) == [f"start {node.name}" for node in nodes]
-        # Those that the engine brought back are left alone.
+        # Those that Docker brought back are left alone.
         broken_while(world, fault, world.provider.node("lab-worker-1").kill)
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
         assert [event for event in world.happened() if event[0] == "start"] == [
@@ -244,7 +244,7 @@ class TestPlans:
         assert isinstance(whole, Command)
         assert "numgen" not in whole.stdin
 
-    def test_a_target_is_a_node_and_its_role_is_told(self, world: World) -> None:
+    def test_a_target_is_a_node_and_its_role_is_reported(self, world: World) -> None:
         fault = KillNode(Target("lab-worker-1", "etcd leader", "it said so"))
         assert words(plan(world, fault).inject) == ["kill lab-worker-1"]
         assert str(fault) == "kill the node lab-worker-1 (etcd leader: it said so)"

@@ -149,14 +149,14 @@ class TestCheckpoint:
         assert place.run(AGENT).status == 0
         assert place.manifests() == {"kube-scheduler"}
 
-    def serving(self, place: Place, *, listens: bool, told: str = "") -> None:
+    def serving(self, place: Place, *, listens: bool, reported: str = "") -> None:
         """An API server of the DaemonSet with the container 0123 runs,
         while a checkpoint stands in for it.
         """
         (place.folder / "etc/manifests/kube-apiserver.yaml").write_text(
             "kubedrill.local/checkpoint"
         )
-        condition = [{"type": GATE, "status": "True", "message": told}] if told else []
+        condition = [{"type": GATE, "status": "True", "message": reported}] if reported else []
         pod: dict[str, Any] = {
             "metadata": {
                 "name": "self-hosted-kube-apiserver-abc",
@@ -231,13 +231,13 @@ class TestCheckpoint:
         assert place.manifests() == {"kube-apiserver"}
         assert "PATCH" not in (place.folder / "answers/asked").read_text()
 
-    def test_what_was_told_of_another_container_does_not_count(self, place: Place) -> None:
-        self.serving(place, listens=False, told="9999")
+    def test_what_was_reported_of_another_container_does_not_count(self, place: Place) -> None:
+        self.serving(place, listens=False, reported="9999")
         assert place.run(AGENT).status == 0
         assert place.manifests() == {"kube-apiserver"}
 
     def test_what_the_api_remembers_from_before_a_boot_does_not_count(self, place: Place) -> None:
-        self.serving(place, listens=False, told="0123")
+        self.serving(place, listens=False, reported="0123")
         assert place.run(AGENT).status == 0
         assert place.manifests() == {"kube-apiserver"}
 

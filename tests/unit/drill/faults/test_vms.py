@@ -121,8 +121,8 @@ def test_a_power_cut_leaves_the_clock_and_its_undo_starts(world: World) -> None:
 
 def test_the_trial_holds_where_there_is_no_container(tmp_path: Path) -> None:
     tool = tmp_path / "systemd-detect-virt"
-    for said, status in (("none", 1), ("docker", 0)):
-        tool.write_text(f"#!/bin/sh\necho {said}\nexit {status}\n")
+    for output, status in (("none", 1), ("docker", 0)):
+        tool.write_text(f"#!/bin/sh\necho {output}\nexit {status}\n")
         tool.chmod(0o755)
         result = shell.run(
             ["sh", "-c", needs.TRIALS["own_machine"]],

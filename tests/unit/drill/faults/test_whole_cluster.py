@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import stored_data
 from fake_node import succeeds
-from fake_provider import FakeEngine, FakeProvider
+from fake_provider import FakeDocker, FakeProvider
 from faulty_world import DEAD
 
 from kubedrill.cli.commands import heal as heal_command
@@ -113,7 +113,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(lifecycle, "start_and_wait", made.started)
     monkeypatch.setattr(
         "kubedrill.cluster.operate.cluster.local_platform",
-        lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
+        lambda _: Platform(FakeDocker(made.provider), made.provider, frozenset()),
     )
     return made
 
@@ -285,7 +285,7 @@ class TestHeal:
         assert checkpoints.listed(world.provider, "lab") == []
         assert notes.is_empty()
 
-    def test_one_that_fails_is_told_and_goes_on_the_next_time(self, world: World) -> None:
+    def test_one_that_fails_is_reported_and_goes_on_the_next_time(self, world: World) -> None:
         notes = self.grown(world)
         world.breaks_at = "worker-2"
         with pytest.raises(HealFailed, match="Docker is gone"):
@@ -328,7 +328,7 @@ class TestFile:
             {"kind": "ShrinkBack", "control_planes": 1, "workers": "1"},
         ],
     )
-    def test_a_way_back_that_is_none_is_told(self, world: World, data: Any) -> None:
+    def test_a_way_back_that_is_none_is_reported(self, world: World, data: Any) -> None:
         notes = world.killed(ShrinkBack(1, 1))
         (path,) = notes.folder.glob("*.json")
         path.write_text(json.dumps({**json.loads(path.read_text()), "whole": data}))

@@ -178,7 +178,7 @@ def test_a_stored_result_has_the_figure_and_the_bound_that_decides(
     assert item.rule["at_most"] == (0 if kind == RECOVERY else at_most)
 
 
-def test_a_limit_between_the_bounds_is_told_with_both() -> None:
+def test_a_limit_between_the_bounds_is_reported_with_both() -> None:
     result = LimitResult(RequestLimit(RECOVERY_TIME, 5), Measurement(6, 5, 7), 60, 9, Doubt.CLOSE)
     item = limit_words.as_requirement(result, WEB, "", {})
     assert item.measured == "recovery after 6.00 s; 9 of 60 requests failed"

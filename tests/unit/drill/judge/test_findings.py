@@ -66,12 +66,12 @@ def test_a_flaw_of_the_run_precedes_other_doubts() -> None:
     ]
 
 
-def test_an_unmet_expectation_is_told_once() -> None:
+def test_an_unmet_expectation_is_reported_once() -> None:
     judged = judge(Ending("no pod runs"), [requirements.missed_expectation("no pod runs")], [])
     assert (judged.verdict, judged.reason) == ("failed", "no pod runs")
 
 
-def test_all_flaws_are_told() -> None:
+def test_all_flaws_are_reported() -> None:
     sound = flaws.require_none("all is sound", [], "nothing")
     flawed = flaws.require_none("all is sound", [NO_BACKUP, Flaw("a key is lost", "copy it")], "")
     run = with_requirements(sound, MISSED, flawed)
@@ -80,7 +80,7 @@ def test_all_flaws_are_told() -> None:
     assert sentences.describe_verdict(run) == flawed.measured == "no backup was made; a key is lost"
 
 
-def test_an_obstacle_is_told_apart_from_the_step_to_a_decision() -> None:
+def test_an_obstacle_is_distinguished_from_the_step_to_a_decision() -> None:
     run = replace(with_requirements(OBSTACLE), verdict="inconclusive")
     assert sentences.describe_verdict(run) == "expected: the restore works; saw: no backup was made"
     assert flaws.list_steps_to_a_decision(run) == ["add one"]
@@ -113,7 +113,7 @@ def test_only_a_missed_requirement_on_settings_means_that_some_are_lost() -> Non
     assert not lost_settings.has_lost_settings(with_requirements(kept, MISSED))
 
 
-def test_agents_that_lost_the_api_are_told_before_what_followed() -> None:
+def test_agents_that_lost_the_api_are_reported_before_what_followed() -> None:
     agents = lost_agents.require_none("Cilium", "control-plane-1", ["worker-1"], 1, "")
     run = replace(with_requirements(MISSED, agents, MISSED), figures=(READS,))
     root_cause = "Cilium's agents lost the API with control-plane-1"

@@ -16,7 +16,7 @@ from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.results.run import Gap, ProbeFigures, ProbeInfo, Requirement, Run
 from kubedrill.drill.results.run_files import load, save
 
-TOLD = "17 of 60, longest outage 2.50 s"
+SUMMARY = "17 of 60, longest outage 2.50 s"
 QUOTING_ERROR = Ending("timed out: etcd is never down", untrustworthy=True)
 
 
@@ -48,9 +48,12 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
 @pytest.mark.parametrize(
     ("run", "note"),
     [
-        (passed("own-shop-cart"), f"; failed requests in the whole run: The title ({TOLD})"),
-        (passed("service", limited=True), f"; failed requests in the whole run: service ({TOLD})"),
-        (passed("pod-dns", "measure"), f"; failed requests in the whole run: pod-dns ({TOLD})"),
+        (passed("own-shop-cart"), f"; failed requests in the whole run: The title ({SUMMARY})"),
+        (
+            passed("service", limited=True),
+            f"; failed requests in the whole run: service ({SUMMARY})",
+        ),
+        (passed("pod-dns", "measure"), f"; failed requests in the whole run: pod-dns ({SUMMARY})"),
         (passed("pod-dns"), ""),
     ],
 )
@@ -84,7 +87,7 @@ def test_a_lane_that_the_reason_names_gets_no_note() -> None:
 
 def test_an_error_that_quotes_a_limit_does_not_hide_failed_requests() -> None:
     run = notes.note_failed_requests(missed_limit(QUOTING_ERROR))
-    assert run.notes == (f"failed requests in the whole run: service ({TOLD})",)
+    assert run.notes == (f"failed requests in the whole run: service ({SUMMARY})",)
 
 
 def test_only_lanes_with_failed_requests_are_named() -> None:
@@ -102,7 +105,7 @@ def test_only_lanes_with_failed_requests_are_named() -> None:
 def test_the_note_is_replaced_whatever_its_words_and_other_notes_stay() -> None:
     of_the_drill = "failed requests in the whole run: are expected"
     run = replace(passed("own-cart"), remarks=(of_the_drill,), failed_requests="lost: 3")
-    new_note = f"failed requests in the whole run: The title ({TOLD})"
+    new_note = f"failed requests in the whole run: The title ({SUMMARY})"
     assert notes.note_failed_requests(run).notes == (of_the_drill, new_note)
 
 

@@ -176,7 +176,7 @@ def test_a_timeout_at_the_very_end_may_begin_an_outage() -> None:
     assert limit(requests([549], failure="timeout"), 10).state == "not met"
 
 
-def test_a_lone_timeout_is_said_and_shown() -> None:
+def test_a_lone_timeout_is_reported_and_shown() -> None:
     samples = requests([250], failure="timeout")
     run = run_of(samples, limit(samples, 10))
     assert (

@@ -223,7 +223,7 @@ def test_a_probe_without_a_limit_still_counts_its_requests() -> None:
         ("unknown", {"lost": 1}, "expected: all is well; saw: it is not"),
     ],
 )
-def test_a_missed_requirement_is_told_from_its_values(
+def test_a_missed_requirement_is_reported_from_its_values(
     kind: str, found: dict[str, Any], sentence: str
 ) -> None:
     item = Requirement("all is well", "it is\nnot", False, {"kind": kind}, proven=True, found=found)

@@ -10,7 +10,7 @@ from itertools import combinations
 import pytest
 import rehearsed
 import run_world
-from run_world import KUBELET, World, engine_gone
+from run_world import KUBELET, World, docker_gone
 from seeds import seeds
 
 from kubedrill.apps.rehearsal.judge import verdict as rehearsal_verdict
@@ -48,7 +48,7 @@ def test_what_goes_wrong_after_a_failure_leaves_it_the_verdict_and_the_headline(
             finally:
                 world.healthy = "unhealthy" not in troubles
                 if "undo fails" in troubles:
-                    world.broken = engine_gone
+                    world.broken = docker_gone
                 if "busy" in troubles:
                     world.waited += [(0.0, 0.0), (1000.0, 1000.0)]
 
@@ -60,7 +60,7 @@ def test_what_goes_wrong_after_a_failure_leaves_it_the_verdict_and_the_headline(
     assert ("leader" in run.ended) == (fail is expect_in_vain)
 
 
-def test_an_unmet_expectation_is_told_once_when_it_is_judged_again(
+def test_an_unmet_expectation_is_reported_once_when_it_is_judged_again(
     world: World,
 ) -> None:
     def body(lab: Lab) -> None:

@@ -61,9 +61,9 @@ def test_a_doubt_about_the_whole_run_precedes_one_about_a_probe(first: Requireme
 
 
 def test_an_expectation_that_the_reason_tells_is_not_repeated() -> None:
-    told, other = (Requirement("", text, False, {"kind": EXPECTATION}) for text in ("A", "B"))
+    reported, other = (Requirement("", text, False, {"kind": EXPECTATION}) for text in ("A", "B"))
     run = replace(PASSED, verdict="failed", bare_reason="A", by_requirements=False)
-    run = replace(run, requirements=(told, other, replace(MISSED, measured="A")))
+    run = replace(run, requirements=(reported, other, replace(MISSED, measured="A")))
     assert sentences.list_details(run) == ["also: B", "also: expected: the pod runs; saw: A"]
 
 

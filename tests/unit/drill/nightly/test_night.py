@@ -147,9 +147,9 @@ class TestRules:
     def test_mistakes_in_what_always_runs(self) -> None:
         with pytest.raises(InvalidSpec) as refused:
             small('always = [{ where = { controlPlanes = 3 }, drills = ["helo"] }]')
-        said = "\n".join(refused.value.evidence)
-        assert "night.always: controlPlanes cannot be 3" in said
-        assert "night.always: there is no drill 'helo'" in said
+        evidence = "\n".join(refused.value.evidence)
+        assert "night.always: controlPlanes cannot be 3" in evidence
+        assert "night.always: there is no drill 'helo'" in evidence
 
 
 class TestCommand:

@@ -80,15 +80,18 @@ def test_a_night_without_a_readable_part_is_an_error() -> None:
 
 
 def test_a_cell_shows_all_of_its_result() -> None:
-    told = {
+    fields = {
         "sentence": "s",
         "causes": ("c",),
         "details": ("d",),
     }
-    results = (CellResult("a", {}, "failed", report="run 1", **told), CellResult("b", {}, "passed"))
+    results = (
+        CellResult("a", {}, "failed", report="run 1", **fields),
+        CellResult("b", {}, "passed"),
+    )
     (table,) = summarize(replace(part_of(a="failed", b="passed"), results=results)).tables
     assert table.rows == (
-        ("a", (ShownCell("a", "", "failed", link="parts/all/run%201/index.html", **told),)),
+        ("a", (ShownCell("a", "", "failed", link="parts/all/run%201/index.html", **fields),)),
         ("b", (ShownCell("b", "", "passed"),)),
     )
 

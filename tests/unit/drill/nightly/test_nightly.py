@@ -54,10 +54,10 @@ class TestOurs:
             *versions.kubernetes_minors(),
         )
 
-    def test_every_drill_runs_or_it_is_said_why_not(self, plan: plan.MatrixPlan) -> None:
+    def test_every_drill_runs_or_it_is_reported_why_not(self, plan: plan.MatrixPlan) -> None:
         ran = {name for job in plan.jobs for name in job.drills}
         assert {one.name for one in DRILLS} == ran | {one.drill for one in plan.skipped}
-        # On containers nothing is left out but what needs VMs, and what stops the engine.
+        # On containers nothing is left out but what needs VMs, and what stops Docker.
         assert {
             one.name for one in DRILLS if one.needs.get("provider", "docker") == "docker"
         } - ran == {"cold-restart-engine"}

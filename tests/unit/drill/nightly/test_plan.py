@@ -30,7 +30,7 @@ def planned(drills: Sequence[Scenario], more: str = "", **arguments: Any) -> pla
 
 class TestTable:
     @pytest.mark.parametrize(
-        ("text", "said"),
+        ("text", "message"),
         [
             ("[axes", "at end of document"),
             (AXES, "minutes: Field required"),
@@ -62,10 +62,10 @@ class TestTable:
             ),
         ],
     )
-    def test_what_is_wrong_with_it(self, text: str, said: str) -> None:
+    def test_what_is_wrong_with_it(self, text: str, message: str) -> None:
         with pytest.raises(InvalidSpec) as refused:
             config.load(text, drills=["hello", "drain"])
-        assert said in "\n".join(refused.value.evidence)
+        assert message in "\n".join(refused.value.evidence)
 
     def test_all_of_it_at_once(self) -> None:
         with pytest.raises(InvalidSpec) as refused:
@@ -228,7 +228,7 @@ class TestSettings:
         assert settings.parse(settings.words(found)) == found
 
     @pytest.mark.parametrize(
-        ("word", "said"),
+        ("word", "message"),
         [
             ("workers", "write KEY=VALUE"),
             ("proxymode=x", "did you mean 'proxyMode'"),
@@ -241,10 +241,10 @@ class TestSettings:
             ("kubernetes=9", "'9' is not a Kubernetes version"),
         ],
     )
-    def test_wrong_ones(self, word: str, said: str) -> None:
+    def test_wrong_ones(self, word: str, message: str) -> None:
         with pytest.raises(InvalidSpec) as refused:
             settings.parse(["kubernetes=1.36", word])
-        assert said in refused.value.evidence[0]
+        assert message in refused.value.evidence[0]
 
 
 class TestWithin:

@@ -192,12 +192,12 @@ def proxy(server: Server) -> Iterator[Proxy]:
 
 def test_a_proxy_connects_to_the_server(server: Server, keys: Path, proxy: Proxy) -> None:
     text = kubeconfig(keys, server.port)
-    told = {"server": "https://api.example:6443", "tls-server-name": "127.0.0.1"}
+    settings = {"server": "https://api.example:6443", "tls-server-name": "127.0.0.1"}
 
     def ask(url: str) -> tuple[str, str]:
-        return ApiRead(lane(), access(changed(text, **told, **{"proxy-url": url})).endpoint()).ask(
-            PLENTY
-        )
+        return ApiRead(
+            lane(), access(changed(text, **settings, **{"proxy-url": url})).endpoint()
+        ).ask(PLENTY)
 
     assert ask(f"http://me:p%2Fw@127.0.0.1:{proxy.port}") == ("ok", "")
     assert proxy.asked[0].startswith(b"CONNECT api.example:6443 HTTP/1.")

@@ -125,7 +125,7 @@ class TestHistory:
         )
 
     @pytest.mark.parametrize(
-        "said",
+        "body",
         [
             {"kind": "Status", "reason": "Forbidden"},
             {"kind": "ConfigMap"},
@@ -135,10 +135,10 @@ class TestHistory:
         ],
     )
     def test_only_an_api_can_say_that_there_is_nothing(
-        self, server: Server, way: Access, record: Operations, said: object
+        self, server: Server, way: Access, record: Operations, body: object
     ) -> None:
         def answer(handler: Handler) -> bool:
-            handler.say(404, said)
+            handler.say(404, body)
             return False
 
         writer, reader = self.probes(way, record)

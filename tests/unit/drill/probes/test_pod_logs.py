@@ -7,7 +7,7 @@ import time
 from datetime import UTC, datetime
 
 import pytest
-from fake_computer import Computer, Process
+from sleeping_host import Process, SleepingHost
 
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.drill.probes.pod_logs import PodLogs
@@ -17,10 +17,10 @@ from kubedrill.system.errors import KubedrillError
 def line(at: float, lane: str = "pod-dns", ahead: float = 0.0, outcome: str = "ok") -> str:
     """A line of the API: its time by the node's clock, and what the probe printed."""
     end = at + ahead
-    said = {"lane": lane, "start": end - 0.01, "end": end, "outcome": outcome, "detail": ""}
+    fields = {"lane": lane, "start": end - 0.01, "end": end, "outcome": outcome, "detail": ""}
     return (
         f"{datetime.fromtimestamp(end, UTC).isoformat().replace('+00:00', 'Z')} "
-        f"{json.dumps(said)}\n"
+        f"{json.dumps(fields)}\n"
     )
 
 
@@ -112,18 +112,20 @@ def test_an_api_that_is_away_is_asked_again() -> None:
 
 @pytest.mark.parametrize("here", [True, False])
 def test_a_sleep_moves_no_sample(here: bool) -> None:
-    """Pods on this computer sleep with it; those elsewhere go on, and so do their samples."""
-    computer, cluster = Computer(), Cluster()
-    run = RunClock(computer.read)
-    elsewhere = computer.wall
+    """Pods on this host sleep with it; those elsewhere go on, and so do their samples."""
+    host, cluster = SleepingHost(), Cluster()
+    run = RunClock(host.read)
+    elsewhere = host.wall
     logs = PodLogs(cluster.pods, cluster.read, lambda: run.started + run.now())
-    probe, cluster.logs["a"] = Process(computer), []
+    probe, cluster.logs["a"] = Process(host), []
     for second in range(20):
         if second == 8:
-            computer.sleep(60)
-        computer.work(1)
-        told = probe.write() if here else elsewhere + run.now()
-        cluster.logs["a"].append(line(told).replace(line(told)[:27], line(computer.wall)[:27]))
+            host.sleep(60)
+        host.work(1)
+        timestamp = probe.write() if here else elsewhere + run.now()
+        cluster.logs["a"].append(
+            line(timestamp).replace(line(timestamp)[:27], line(host.wall)[:27])
+        )
         logs.look()
     ends = [one.end for one in logs.samples(run.started, run)[0].probes["pod-dns"]]
     assert ends == pytest.approx([*range(1, 9), *range(69, 81)], abs=0.1)

@@ -155,7 +155,7 @@ def test_a_question_that_outlasts_its_timeout_is_a_broken_probe() -> None:
     assert "outlasted" in sampler.stop().broken[0]
 
 
-def test_a_file_that_cannot_be_written_is_told_at_once(tmp_path: Path) -> None:
+def test_a_file_that_cannot_be_written_is_reported_at_once(tmp_path: Path) -> None:
     (tmp_path / "samples").write_text("in the way")
     with pytest.raises(OSError, match="samples"):
         Sampler(FakeProbe(), FakePace(until=6), tmp_path / "samples" / "x.jsonl").start()

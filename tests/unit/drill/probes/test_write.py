@@ -96,7 +96,7 @@ def test_a_write_that_a_proxy_repeats_is_not_taken_for_a_failed_one(
     and the read that would settle it gets no answer.
     """
     probe = ApiWrite(lane("write", interval=10), way.endpoint(), "r")
-    said = [probe.ask(PLENTY) for _ in range(4)]
+    replies = [probe.ask(PLENTY) for _ in range(4)]
 
     def repeated(handler: Handler) -> bool:
         handler.say(409, {"kind": "Status", "reason": "Conflict"})
@@ -104,10 +104,10 @@ def test_a_write_that_a_proxy_repeats_is_not_taken_for_a_failed_one(
         return False
 
     server.after_put = repeated
-    said.append(probe.ask(0.5))
+    replies.append(probe.ask(0.5))
     server.before, server.after_put = (lambda _: True), (lambda _: True)
-    assert said[-1][0] == "unknown"
-    samples = [Sample(at, at + 0.5, *answer) for at, answer in enumerate(said)]
+    assert replies[-1][0] == "unknown"
+    samples = [Sample(at, at + 0.5, *answer) for at, answer in enumerate(replies)]
     assert writes.lost_writes(ledger(samples), probe.read_back()).intact
 
 

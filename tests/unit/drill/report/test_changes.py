@@ -78,7 +78,7 @@ def test_a_long_pause_is_forgotten_with_the_runs_before_it() -> None:
     assert not changes.changes([on_day(0, 10), *nightly, on_day(365 + 40, 5, name="hello")])
 
 
-def test_what_is_said() -> None:
+def test_output() -> None:
     (change,) = changes.changes(values(*SCATTERED, 19, 20))
     assert str(change) == (
         "ha-failover on 3+2 docker iptables, Kubernetes 1.37: took: 20.0 s on 2026-11-12, "

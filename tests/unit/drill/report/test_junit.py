@@ -67,7 +67,7 @@ def test_the_figures_of_every_lane_are_properties() -> None:
     assert found["requirement.1"] == "API reads were down for at most 15 s: 2.4 s (met)"
 
 
-def test_the_story_is_the_output_with_predictions() -> None:
+def test_the_event_log_is_the_output_with_predictions() -> None:
     steps = (
         Step(46, "fault", "leader", "wait", 3.0, 3.7),
         Step(50, "fault", "ready", "wait", 60, None),

@@ -105,14 +105,14 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
 def test_a_users_text_stays_as_it_is(tmp_path: Path, words: str) -> None:
     """On the page, in the index and in JUnit."""
     run, samples = report_demo.failover()
-    said = ClusterEvent(2, "Pod/web", "Failed", f"failed to {words}.")
+    event = ClusterEvent(2, "Pod/web", "Failed", f"failed to {words}.")
     step = Step(1, "fault", f"all nodes are stopped ({words})")
     run = replace(
         run,
         bare_reason=f"refused: <a>\n  -> run: {words}.",
         verdict="inconclusive",
         steps=(step,),
-        events=(said,),
+        events=(event,),
     )
     (tmp_path / "one").mkdir()
     run_files.save(run, tmp_path / "one")
@@ -168,7 +168,7 @@ def test_the_policy_allows_the_pages_own_scripts_and_no_request() -> None:
 
 
 @pytest.mark.parametrize("verdict", ["passed", "failed", "inconclusive"])
-def test_the_verdict_is_said_in_words_and_has_its_colour(verdict: str) -> None:
+def test_the_verdict_is_reported_in_words_and_has_its_colour(verdict: str) -> None:
     run = replace(report_demo.nothing()[0], verdict=verdict)
     parsed = page(run, {})
     assert parsed.text.count(f"{verdict.upper()}: {sentences.describe_verdict(run)}") == 1
@@ -250,7 +250,7 @@ def test_a_lane_without_figures_and_figures_without_a_lane_are_there_too() -> No
     assert "stray" in text
 
 
-def test_the_story_says_whether_a_prediction_came_true() -> None:
+def test_the_event_log_says_whether_a_prediction_came_true() -> None:
     text = page(*report_demo.failover()).text
     assert "late by 0.70 s" in text
     assert "in time" in text
@@ -318,14 +318,14 @@ def test_a_run_without_anything_says_so_everywhere() -> None:
     text = page(
         replace(report_demo.nothing()[0], lanes=(), steps=(), phases=(), duration=0.0), {}
     ).text
-    for said in (
+    for expected in (
         "Nothing was judged",
         "Nothing was sampled",
         "No fault was injected",
         "No step",
         "No node",
     ):
-        assert said in text
+        assert expected in text
 
 
 def test_four_minutes_of_ten_lanes_add_little_to_the_page() -> None:

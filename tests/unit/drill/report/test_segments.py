@@ -64,7 +64,7 @@ def test_a_lane_that_flaps_stays_light_and_hides_no_failure() -> None:
     assert sum(number for segment in found for _, number in segment.counts) == 2400
 
 
-def test_a_stretch_says_what_was_said_most_and_how_fast() -> None:
+def test_a_stretch_says_what_was_reported_most_and_how_fast() -> None:
     samples = [
         Sample(0, 0.002, "failed", "refused"),
         Sample(0.1, 0.104, "failed", "refused"),

@@ -201,7 +201,7 @@ class TestTable:
 
 
 class TestCause:
-    def test_a_runbook_that_left_a_pod_serving_is_not_told_to_drain(self) -> None:
+    def test_a_runbook_that_left_a_pod_serving_is_not_advised_to_drain(self) -> None:
         run, context = web_down_for(1)
         history = ClusterHistory(
             pods=(pod("worker-1", (0, 11), (11, 14)), pod("worker-2", (0, 60)))

@@ -248,7 +248,7 @@ class TestPage:
         assert "2026-11-01 to 2026-11-12, at most 20.0 s" in html
         assert html.index("bring-up, 3+2") < html.index("ha-failover, 3+2")
 
-    def test_what_the_host_disturbed_is_said(self, tmp_path: Path) -> None:
+    def test_what_the_host_disturbed_is_reported(self, tmp_path: Path) -> None:
         found = [*values(*USUAL, stolen=0.012), record(10, 20, stolen=0.21)]
         assert trends.write(found, tmp_path / "t.html") == []
         html = (tmp_path / "t.html").read_text()
@@ -394,7 +394,7 @@ class TestSizes:
 def test_a_report_is_found_wherever_it_lies(
     state: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """CI gathers the runs of many computers, each in a folder of its own."""
+    """CI gathers the runs of many hosts, each in a folder of its own."""
     monkeypatch.setattr(drills.webbrowser, "open", lambda _: True)
     for folder in (
         "20261126-020000-hello",

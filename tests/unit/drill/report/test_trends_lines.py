@@ -139,7 +139,7 @@ class TestAfterAKilledWriter:
         assert "" not in history.file().read_text().splitlines()
 
 
-class TestWhatIsSaid:
+class TestOutput:
     def show(self, capsys: Capture) -> list[str]:
         drills.show_trends(Console())
         return capsys.readouterr().out.splitlines()
@@ -173,7 +173,7 @@ class TestWhatIsSaid:
         assert raised.value.todo
 
     @pytest.mark.parametrize(
-        ("found", "said"),
+        ("found", "expected"),
         [
             (
                 values(*USUAL),
@@ -193,8 +193,8 @@ class TestWhatIsSaid:
         ],
     )
     def test_series_with_too_few_runs(
-        self, state: Path, capsys: Capture, found: list[history.Record], said: list[str]
+        self, state: Path, capsys: Capture, found: list[history.Record], expected: list[str]
     ) -> None:
         for one in found:
             history.append(one)
-        assert self.show(capsys) == [*said, str(state / "runs" / "trends.html")]
+        assert self.show(capsys) == [*expected, str(state / "runs" / "trends.html")]

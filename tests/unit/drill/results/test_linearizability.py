@@ -58,12 +58,12 @@ Check = Callable[..., Judgement]
 @pytest.fixture
 def check(tmp_path: Path) -> Check:
     """Asks the real checker."""
-    said: list[str] = []
+    lines: list[str] = []
 
     def asked(
         operations: Sequence[Operation], restored: Restored | None = None, **settings: Any
     ) -> Judgement:
-        return porcupine.check(operations, restored, tmp_path, said.append, **settings)
+        return porcupine.check(operations, restored, tmp_path, lines.append, **settings)
 
     return asked
 
@@ -90,7 +90,7 @@ class TestChecker:
         assert not (tmp_path / porcupine.PICTURE).exists()
 
     @pytest.mark.parametrize(
-        ("place", "instead", "told"),
+        ("place", "instead", "expected"),
         [
             pytest.param(
                 4,
@@ -120,12 +120,12 @@ class TestChecker:
         ],
     )
     def test_a_history_that_cannot_be(
-        self, check: Check, tmp_path: Path, place: int, instead: Operation, told: str
+        self, check: Check, tmp_path: Path, place: int, instead: Operation, expected: str
     ) -> None:
         judged = check((*GOOD[:place], instead, *GOOD[place + 1 :]))
         assert judged.result == "not linearizable"
         assert " operations on list " in judged.measured
-        assert told in judged.measured
+        assert expected in judged.measured
         assert "<html" in (tmp_path / porcupine.PICTURE).read_text()
 
     def test_a_write_of_unknown_outcome_may_be_done_late_or_never_but_not_undone(
@@ -141,7 +141,7 @@ class TestChecker:
             "0 operations on other fit into one order, which ends with nothing" in judged.measured
         )
 
-    def test_what_is_not_decided_in_time_is_told_as_such(self, check: Check) -> None:
+    def test_what_is_not_decided_in_time_is_reported_as_such(self, check: Check) -> None:
         at_once = [
             Operation("list", "us", "restore", 0, 9, "ok", after=str(number % 31))
             for number in range(60)

@@ -179,17 +179,17 @@ def test_no_failure() -> None:
 
 
 def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
-    """It is asked less often where the computer cannot bear more: that is time on busy cores,
+    """It is asked less often where the host cannot bear more: that is time on busy cores,
     too.
     """
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
     lane = replace(LANE, interval=1.0)
-    said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
-    assert judged(require_downtime(lane, samples, 2.5, until=END)) == ("undecided", said, "busy")
+    message = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
+    assert judged(require_downtime(lane, samples, 2.5, until=END)) == ("undecided", message, "busy")
     assert require_downtime(lane, samples, 4, until=END).ok
 
 
-def test_a_probe_that_died_is_no_busy_computer() -> None:
+def test_a_probe_that_died_is_no_busy_host() -> None:
     samples = asked(late=[(22, 30)])
     assert judged(gap(samples, 3))[::2] == ("undecided", "other")
     assert judged(no_failure(samples))[::2] == ("undecided", "other")

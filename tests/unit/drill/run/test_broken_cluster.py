@@ -124,7 +124,7 @@ def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary
         lab.require("etcd runs", False, str(KubedrillError("no", todo=todo)))
         lab.internal.add_requirement(Requirement("no write is lost", "2 lost", False, proven=True))
         with lab.fault(KUBELET):
-            world.broken = run_world.engine_gone
+            world.broken = run_world.docker_gone
 
     drill = Scenario("a-drill", "A title.", "", body)
     run, directory = runner.run(

@@ -44,9 +44,9 @@ STEPS = [
 )
 def test_etcd_confirms_a_delay(syncs: int, seconds: float, started: float, doubt: str) -> None:
     last = EtcdMetrics(syncs, seconds, started, 1, 0)
-    said = disk_steps.explain_unconfirmed_delay(500, 4, etcd_metrics.parse(METRICS), last)
-    assert doubt in said
-    assert bool(said) == bool(doubt)
+    message = disk_steps.explain_unconfirmed_delay(500, 4, etcd_metrics.parse(METRICS), last)
+    assert doubt in message
+    assert bool(message) == bool(doubt)
 
 
 def test_a_missing_metric_is_no_zero() -> None:

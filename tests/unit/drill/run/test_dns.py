@@ -24,7 +24,7 @@ class Kubectl:
     """kubectl in a cluster whose CoreDNS say what a test says."""
 
     def __init__(self, **says: str) -> None:
-        self.says = {ip.replace("_", "."): said for ip, said in says.items()}
+        self.says = {ip.replace("_", "."): reply for ip, reply in says.items()}
         self.lines: list[str] = []
 
     def __call__(self, *arguments: str) -> Result:
@@ -51,8 +51,8 @@ def test_all_agree() -> None:
 
 
 def test_one_that_remembers_the_last_drill_is_noticed() -> None:
-    told = dns.ask(Kubectl(at3=NOW, at4=BEFORE), "drill", [HELLO], DNS)
-    assert dns.check_answers(told) == (False, f"hello is {NOW}; coredns-4 says {BEFORE}")
+    replies = dns.ask(Kubectl(at3=NOW, at4=BEFORE), "drill", [HELLO], DNS)
+    assert dns.check_answers(replies) == (False, f"hello is {NOW}; coredns-4 says {BEFORE}")
 
 
 def test_one_that_does_not_answer_is_an_error() -> None:

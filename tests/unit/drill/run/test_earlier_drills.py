@@ -12,7 +12,7 @@ world = run_world.world  # a fixture
 
 
 @pytest.mark.parametrize(
-    ("said", "warnings"),
+    ("result", "warnings"),
     [
         (
             Result(
@@ -32,8 +32,8 @@ world = run_world.world  # a fixture
     ],
 )
 def test_each_node_that_keeps_its_entries_is_named(
-    world: World, capsys: pytest.CaptureFixture[str], said: Result, warnings: int
+    world: World, capsys: pytest.CaptureFixture[str], result: Result, warnings: int
 ) -> None:
-    world.broken = lambda call: said if call.argv[0] == "conntrack" else None
+    world.broken = lambda call: result if call.argv[0] == "conntrack" else None
     assert world.run(good)[0].verdict == "passed"
     assert capsys.readouterr().out.count("may still send requests to dead pods") == warnings

@@ -126,7 +126,7 @@ class TestExpect:
     def test_a_line_now_and_then_while_it_waits(self, world: World) -> None:
         world.narrator.enter("fault")
         world.lab.expect("it is late", world.clock.monotonic, at_least(14), within=20)
-        waiting = [line for line in world.told if line.startswith("waiting")]
+        waiting = [line for line in world.messages if line.startswith("waiting")]
         assert [line.partition("; now: ")[0] for line in waiting] == [
             "waiting for: it is late (giving up in 14 s)",
             "waiting for: it is late (giving up in 8 s)",
@@ -170,7 +170,7 @@ class TestFault:
         assert world.lab.internal.windows() == [(10, 22)]
         assert world.lab.internal.span() == (10, 22)
 
-    def test_the_story(self, world: World) -> None:
+    def test_the_event_log(self, world: World) -> None:
         with world.lab.fault(WORKER):
             world.lab.say("something happens")
         world.lab.say("and then")
@@ -255,7 +255,7 @@ class TestFault:
         assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
 
-    def test_a_computer(self, world: World) -> None:
+    def test_a_host(self, world: World) -> None:
         with world.lab.fault(KillNode("worker-2")):
             assert world.provider.node("lab-worker-2").state() == "stopped"
         assert world.provider.node("lab-worker-2").state() == "running"
@@ -356,12 +356,12 @@ class TestPhases:
         assert world.api.questions == ["https://127.0.0.1:6443"]
 
     def test_nothing_is_sampled_before_names_lead_where_they_should(self, world: World) -> None:
-        said = ["10.96.0.9", "10.96.0.9", "10.96.0.7"]
+        addresses = ["10.96.0.9", "10.96.0.9", "10.96.0.7"]
 
         def resolve(call: Call) -> Result | None:
             if "dig" in call.argv:
                 assert world.monitor.inside == []
-                return Result(0, said.pop(0) if len(said) > 1 else said[0], "")
+                return Result(0, addresses.pop(0) if len(addresses) > 1 else addresses[0], "")
             return Result(0, "10.96.0.7", "") if "clusterIP" in call.line else None
 
         world.broken = resolve
@@ -372,15 +372,15 @@ class TestPhases:
         world.lab.baseline(0)
         assert world.monitor.inside == ["lab-worker-2"]
         world.monitor.inside.clear()
-        said[:] = ["10.96.0.9"]
+        addresses[:] = ["10.96.0.9"]
         with pytest.raises(
             Inconclusive, match=r"last seen: hello is 10\.96\.0\.7; coredns-1 says 10\.96\.0\.9"
         ):
             world.lab.baseline(0)
 
-    def test_a_drill_without_a_service_is_told_nothing_about_names(self, world: World) -> None:
+    def test_a_drill_without_a_service_gets_no_message_about_names(self, world: World) -> None:
         world.lab.baseline(0)
-        assert not [line for line in world.told if "CoreDNS" in line]
+        assert not [line for line in world.messages if "CoreDNS" in line]
 
     def test_verify_ends_the_sampling(self, world: World) -> None:
         world.lab.verify()
@@ -391,4 +391,4 @@ class TestPhases:
         with pytest.raises(TimedOut, match="a settled cluster"):
             world.lab.internal.expect_quietly(lambda: 4, at_least(5), within=3)
         assert world.clock.time == pytest.approx(3)
-        assert world.told == []
+        assert world.messages == []

@@ -28,8 +28,8 @@ class TestCluster:
             "lab-control-plane-1": "etcd leader (etcdctl says so)",
             "lab-worker-1": "runs a pod",
         }
-        assert "lab-control-plane-1: etcd leader (etcdctl says so)" in world.told
-        assert "lab-worker-1: runs a pod" in world.told
+        assert "lab-control-plane-1: etcd leader (etcdctl says so)" in world.messages
+        assert "lab-worker-1: runs a pod" in world.messages
 
     def test_facts_are_texts(self, world: World) -> None:
         world.lab.fact("replaced after", 3.5)
@@ -65,7 +65,7 @@ class TestCluster:
         )
 
     @pytest.mark.parametrize(
-        "said",
+        "message",
         [
             "Unable to connect to the server: unexpected EOF",
             "etcdserver: request timed out",
@@ -76,9 +76,9 @@ class TestCluster:
         ],
     )
     def test_an_order_is_given_again_where_the_api_did_not_answer(
-        self, world: World, said: str
+        self, world: World, message: str
     ) -> None:
-        answers = [Result(1, "", said), Result(1, "", said), Result(0, "labeled", "")]
+        answers = [Result(1, "", message), Result(1, "", message), Result(0, "labeled", "")]
         world.broken = lambda call: answers.pop(0) if "label" in call.line else None
         assert (
             world.lab.kubectl_retrying("label", "node", "x", "a=", "--overwrite").stdout

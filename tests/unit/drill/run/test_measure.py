@@ -52,7 +52,7 @@ def changing(world: World, silent: dict[float, float]) -> None:
     world.api.pods += [pod, second, replace(pod, namespace="kube-system", name="coredns-1")]
 
 
-def test_the_story_tells_when_a_lane_falls_silent_and_when_it_answers(world: World) -> None:
+def test_the_event_log_tells_when_a_lane_falls_silent_and_when_it_answers(world: World) -> None:
     changing(world, {10.0: 14.0})
     measure.measurement(20).body(world.lab)
     assert world.clock.time == pytest.approx(25, abs=0.5), "with the baseline"
@@ -65,8 +65,8 @@ def test_a_cluster_that_works_badly_is_measured_if_it_can_be_sampled(world: Worl
     changing(world, {})
     world.monitor.silent.add("api-read")
     measure.measurement(0).body(world.lab)
-    (told,) = [step.text for step in world.narrator.steps if "works badly already" in step.text]
-    assert "api-read" in told
+    (message,) = [step.text for step in world.narrator.steps if "works badly already" in step.text]
+    assert "api-read" in message
 
 
 def test_a_cluster_that_cannot_be_sampled_is_not_measured(world: World) -> None:
@@ -77,13 +77,13 @@ def test_a_cluster_that_cannot_be_sampled_is_not_measured(world: World) -> None:
         measure.measurement(0).body(world.lab)
 
 
-def test_a_short_outage_of_a_lane_in_pods_is_told_at_the_end(world: World) -> None:
+def test_a_short_outage_of_a_lane_in_pods_is_reported_at_the_end(world: World) -> None:
     world.monitor.gaps = ((8.0, 10.5),)
     changing(world, {})
     world.monitor.pod_probes = ["own-shop-cart"]
     measure.measurement(10).body(world.lab)
-    told = "The own-shop-cart: failed requests: 25 of 400, longest outage 2.50 s, from 8 s on"
-    assert told in [step.text for step in world.narrator.steps]
+    message = "The own-shop-cart: failed requests: 25 of 400, longest outage 2.50 s, from 8 s on"
+    assert message in [step.text for step in world.narrator.steps]
 
 
 def test_ctrl_c_ends_the_measurement_and_the_report_is_complete(world: World) -> None:

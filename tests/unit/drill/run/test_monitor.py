@@ -6,9 +6,9 @@ import json
 from pathlib import Path
 
 import pytest
-from fake_computer import Computer, Process
 from monitor_world import FakeProbe, ProbeBench, log_line
 from monitor_world import bench as bench
+from sleeping_host import Process, SleepingHost
 
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.drill.judge.verdict import Inconclusive
@@ -103,7 +103,7 @@ def test_a_probe_may_come_later_and_end_before_the_others(
 
 
 @pytest.mark.parametrize(
-    ("seconds", "free", "slow", "interval", "told"),
+    ("seconds", "free", "slow", "interval", "expected"),
     [
         (
             0.002,
@@ -134,11 +134,11 @@ def test_how_often_probes_ask_follows_from_the_cost_of_a_request_and_the_free_co
     free: float,
     slow: float,
     interval: float,
-    told: str,
+    expected: str,
 ) -> None:
     bench.request_seconds, bench.free_cores = seconds, free
     monitor = bench.create_monitor(slow)
-    assert monitor.start(WORKER) == told
+    assert monitor.start(WORKER) == expected
     monitor.stop()
     assert bench.written_runs == ["a-run-trial", "a-run"], (
         "what the trial writes is none of what is judged"
@@ -242,19 +242,19 @@ def test_nothing_is_fetched_where_nothing_was_sampled(monitor: Monitor, bench: P
 
 
 def test_an_outage_after_a_sleep_is_seen_from_inside_a_pod(bench: ProbeBench) -> None:
-    """The pod began after this computer had slept for a minute; the Service was away for 10 s."""
-    computer = Computer()
-    clock = RunClock(computer.read)
-    computer.work(5)
+    """The pod began after this host had slept for a minute; the Service was away for 10 s."""
+    host = SleepingHost()
+    clock = RunClock(host.read)
+    host.work(5)
     clock.now()
-    computer.sleep(60)
+    host.sleep(60)
     clock.now()
-    probe, lines = Process(computer), []
+    probe, lines = Process(host), []
     for tenth in range(300):
-        computer.work(0.1)
+        host.work(0.1)
         outcome = "failed" if 100 <= tenth < 200 else "ok"
         lines.append(
-            log_line("pod-service", probe.write(), outcome, took=0.01, logged_at=computer.wall)
+            log_line("pod-service", probe.write(), outcome, took=0.01, logged_at=host.wall)
         )
     monitor = bench.create_monitor(run_clock=clock)
     bench.write_pod_log(WORKER, lines)

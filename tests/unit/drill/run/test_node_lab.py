@@ -40,9 +40,9 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
                 Result(0, json.dumps({"items": nodes}), "") if "get nodes" in line else None
             )
         )
-        monitor, told = cast(Monitor, FakeMonitor()), Narrator(lambda: 0.0, lambda _: None)
+        monitor, narrator = cast(Monitor, FakeMonitor()), Narrator(lambda: 0.0, lambda _: None)
         return RemoteLab(
-            foreign(login, on_nodes=True), monitor, Journal.of("shop"), told, lambda: 0.0
+            foreign(login, on_nodes=True), monitor, Journal.of("shop"), narrator, lambda: 0.0
         )
 
     return made

@@ -27,9 +27,9 @@ def test_a_vm_with_another_clock_that_was_set_meanwhile(ahead: float, stepped: f
         return SimpleNamespace(stdout=f"{STARTED + 60 + ahead + stepped}\n")
 
     node = cast(Node, SimpleNamespace(state=lambda: "running", run=run))
-    told = STARTED + ahead + 50
-    written = datetime.fromtimestamp(told + stepped + 0.01, UTC).isoformat()
-    log = [f"{written} stdout F {json.dumps({'end': told})}\n"]
+    timestamp = STARTED + ahead + 50
+    written = datetime.fromtimestamp(timestamp + stepped + 0.01, UTC).isoformat()
+    log = [f"{written} stdout F {json.dumps({'end': timestamp})}\n"]
     place = pod_time.make_clock_fitter(node, None, lambda: 60.0, STARTED)(log)
-    assert place(told) == pytest.approx(50, abs=0.02)
-    assert place(told - 40) == pytest.approx(10, abs=0.02)
+    assert place(timestamp) == pytest.approx(50, abs=0.02)
+    assert place(timestamp - 40) == pytest.approx(10, abs=0.02)

@@ -316,9 +316,9 @@ class TestWhich:
 class TestNamed:
     def test_one_that_somebody_works_on_is_refused(self, machine: Machine) -> None:
         machine.has("mine")
-        with lock_cluster("mine"), pytest.raises(MissingPrerequisite) as told:
+        with lock_cluster("mine"), pytest.raises(MissingPrerequisite) as refused:
             Pool(name="mine").cluster(DRILLS.small)
-        assert told.value.what.endswith(
+        assert refused.value.what.endswith(
             "for small: another kubedrill process is using the cluster 'mine'"
         )
 

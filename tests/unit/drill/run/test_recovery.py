@@ -108,7 +108,7 @@ def test_a_lost_quorum_fails_at_any_load(
 
 
 @pytest.mark.parametrize(("planes", "notes"), [(1, 0), (3, 1)])
-def test_the_help_of_the_load_balancer_is_told_if_there_is_one(
+def test_the_help_of_the_load_balancer_is_reported_if_there_is_one(
     make: Make, planes: int, notes: int
 ) -> None:
     world = make(control_planes=planes)

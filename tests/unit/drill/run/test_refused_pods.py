@@ -52,11 +52,11 @@ def test_refused_pods_do_not_end_a_wait_for_something_else(world: World) -> None
 
 def test_an_object_that_the_api_refuses(world: World) -> None:
     denied = "ValidatingAdmissionPolicy 'owner' with binding 'all' denied request: no"
-    said = f'The deployments "hello" is invalid: : {denied}'
-    world.broken = lambda call: Result(1, "", said) if "apply" in call.argv else None
+    message = f'The deployments "hello" is invalid: : {denied}'
+    world.broken = lambda call: Result(1, "", message) if "apply" in call.argv else None
     with pytest.raises(CommandFailed) as caught:
         world.lab.apply(workload.deployment("hello", 1))
-    assert caught.value.what.endswith(said)
+    assert caught.value.what.endswith(message)
     assert caught.value.todo[0] == (
         "exempt the namespaces drill and kubedrill from this policy: "
         "kubectl describe validatingadmissionpolicybinding all"

@@ -121,7 +121,7 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
         ("the cluster is not healthy after the drill: no", ""),
     ],
 )
-def test_what_broke_off_is_not_mended_by_adding_up_again(
+def test_what_broke_off_is_not_fixed_by_adding_up_again(
     folder: Path, reason: str, ended: str
 ) -> None:
     report_file = folder / "report.json"

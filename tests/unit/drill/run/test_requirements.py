@@ -76,8 +76,8 @@ class TestRequire:
             "refused",
         )
         assert world.lab.require_recovery("service", 5) == pytest.approx(7, abs=0.1)
-        told = [(one.rule["when"], one.state) for one in world.lab.requirements]
-        assert told == [("after fault 1", "met"), ("after fault 2", "not met")]
+        states = [(one.rule["when"], one.state) for one in world.lab.requirements]
+        assert states == [("after fault 1", "met"), ("after fault 2", "not met")]
         world.lab.require_recovery("service", 9, between=second)
         assert [(one.rule["when"], one.state) for one in world.lab.requirements[2:]] == [
             ("after the fault", "met")
@@ -325,7 +325,7 @@ class TestFullCores:
             full.lab.baseline(1)
 
 
-def test_a_lane_whose_own_node_was_down_is_no_busy_computer(full: World) -> None:
+def test_a_lane_whose_own_node_was_down_is_no_busy_host(full: World) -> None:
     full.monitor.missing["pod-dns"] = "worker-1 was down"
     full.monitor.count = 2
     full.lab.require_no_failure("pod-dns")

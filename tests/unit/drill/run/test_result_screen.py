@@ -68,7 +68,7 @@ def test_folded_lines_are_kept_but_not_printed(world: World, capsys: Capture) ->
     assert [step.text for step in run.steps] == ["at length", "afterwards"]
 
 
-def test_another_command_is_told_which_drill_runs(world: World) -> None:
+def test_another_command_learns_which_drill_runs(world: World) -> None:
     refusals = []
 
     def body(_lab: Lab) -> None:

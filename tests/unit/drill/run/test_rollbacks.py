@@ -164,7 +164,7 @@ def test_a_long_list_is_whole_in_the_report(api: Api) -> None:
     assert run.facts[GONE].endswith("Secret shop/l")
 
 
-def test_what_could_not_be_read_is_said(api: Api) -> None:
+def test_what_could_not_be_read_is_reported(api: Api) -> None:
     api.broken = "Meter"
     notes = api.restore([], [item("Meter", "new")]).notes
     assert notes == ("changes after the snapshot are lost, and not listed for: Meter",)

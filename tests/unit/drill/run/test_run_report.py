@@ -8,7 +8,7 @@ from itertools import chain, repeat
 
 import pytest
 import run_world
-from run_world import FIGURES, KUBELET, LANE, World, engine_gone, good
+from run_world import FIGURES, KUBELET, LANE, World, docker_gone, good
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host.clock import ClockReading, RunClock
@@ -57,7 +57,7 @@ class TestBrokenOff:
         assert (len(world.reports()), world.did[-1]) == (1, "clear")
 
     def test_ctrl_c_ends_the_session_even_where_the_heal_fails(self, world: World) -> None:
-        world.broken = engine_gone
+        world.broken = docker_gone
 
         def body(lab: Lab) -> None:
             lab.baseline(0)
@@ -142,14 +142,14 @@ class TestOnlookers:
 
         with pytest.raises(ending) if ending else contextlib.nullcontext():
             world.run(body)
-        (told,) = seen
-        assert told is not None
-        assert (told.cluster, told.drill, told.phase, told.lanes) == (
+        (reported,) = seen
+        assert reported is not None
+        assert (reported.cluster, reported.drill, reported.phase, reported.lanes) == (
             "lab",
             "a-drill",
             "baseline",
             (LANE,),
         )
-        assert told.steps[-1].text == "half-way"
-        assert told.owner.is_alive()
+        assert reported.steps[-1].text == "half-way"
+        assert reported.owner.is_alive()
         assert list(runner.runs().rglob("*live*")) == []

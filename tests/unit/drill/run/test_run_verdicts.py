@@ -11,9 +11,9 @@ from types import SimpleNamespace
 
 import pytest
 import run_world
-from fake_computer import Computer
 from fake_node import Call
-from run_world import KUBELET, World, engine_gone, good
+from run_world import KUBELET, World, docker_gone, good
+from sleeping_host import SleepingHost
 
 from kubedrill.api import ShrinkBack
 from kubedrill.cluster.host.clock import ClockReading, RunClock
@@ -152,7 +152,7 @@ class TestVerdicts:
         assert not (folder / "logs").exists()
 
     def test_runs_of_the_same_second_share_nothing(self, world: World) -> None:
-        """Two computers may measure the same cluster, and each run names its objects there."""
+        """Two hosts may measure the same cluster, and each run names its objects there."""
         folders = {world.run(good)[1] for _ in range(3)}
         assert (len(folders), len(set(world.runs))) == (3, 3)
 
@@ -295,7 +295,7 @@ class TestVerdicts:
         assert run_files.load(folder) == done
 
     def test_a_heal_that_fails(self, world: World) -> None:
-        world.broken = engine_gone
+        world.broken = docker_gone
         done, _ = world.run(good)
         assert done.verdict == "inconclusive"
         assert done.reason.startswith("the heal failed: could not heal: stop kubelet on worker-1")
@@ -304,7 +304,7 @@ class TestVerdicts:
         assert not Journal.of("lab").is_empty()
 
     def test_a_heal_that_fails_for_good_has_no_excuse(self, world: World) -> None:
-        world.broken, world.waited = engine_gone, ALWAYS
+        world.broken, world.waited = docker_gone, ALWAYS
         done, _ = world.run(good)
         assert FULL not in done.reason
 
@@ -373,14 +373,14 @@ class TestVerdicts:
 @pytest.mark.parametrize("body", [good, unseen])
 def test_a_run_that_slept_has_no_verdict(world: World, body: Callable[[Lab], None]) -> None:
     """Also when it is judged again from disk."""
-    computer = Computer()
+    host = SleepingHost()
 
     def read() -> ClockReading:
-        computer.work(0.001)
-        return computer.read()
+        host.work(0.001)
+        return host.read()
 
     def sleeps(lab: Lab) -> None:
-        computer.sleep(10)
+        host.sleep(10)
         body(lab)
 
     world.parts = world.parts._replace(start_clock=partial(RunClock, read))
@@ -393,16 +393,16 @@ def test_a_run_that_slept_has_no_verdict(world: World, body: Callable[[Lab], Non
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
 
-def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(
+def test_a_wall_clock_that_was_set_is_reported_and_changes_nothing(
     world: World,
 ) -> None:
-    computer = Computer()
+    host = SleepingHost()
 
     def is_set(lab: Lab) -> None:
-        computer.wall -= 3600
+        host.wall -= 3600
         good(lab)
 
-    world.parts = world.parts._replace(start_clock=partial(RunClock, computer.read))
+    world.parts = world.parts._replace(start_clock=partial(RunClock, host.read))
     done, _ = world.run(is_set)
     assert done.verdict == "passed"
     assert done.facts["the wall clock was set"] == "by -3600.0 s, 0 s after the start"

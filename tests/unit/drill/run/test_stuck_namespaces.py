@@ -45,7 +45,7 @@ class Api:
         self.refused = "nothing"
         self.finalized: list[dict[str, Any]] = []
         self.deletions = 0
-        self.login = FakeLogin(lambda line: self.respond(line, self.login.__dict__["told"][-1][1]))
+        self.login = FakeLogin(lambda line: self.respond(line, self.login.__dict__["calls"][-1][1]))
 
     def add(
         self, name: str, deleted: str = "", labels: dict[str, str] = OWNER_LABELS

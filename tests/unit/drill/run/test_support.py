@@ -30,7 +30,7 @@ class Host:
     """Docker in a VM, of which kubedrill has copies of some files."""
 
     def __init__(self, folder: Path) -> None:
-        self.computer = DockerHost(folder)
+        self.docker_host = DockerHost(folder)
         self.clusters: dict[str, Cluster] = {}
         self.created: list[str] = []
         # The nodes on which trials fail, and those on which they hang.
@@ -39,8 +39,8 @@ class Host:
 
     def configure(self, *, without: str = "") -> None:
         lines = [f"CONFIG_{option}=y\n" for option in ALL if option != without]
-        self.computer.proc.mkdir(exist_ok=True)
-        (self.computer.proc / "config.gz").write_bytes(gzip.compress("".join(lines).encode()))
+        self.docker_host.proc.mkdir(exist_ok=True)
+        (self.docker_host.proc / "config.gz").write_bytes(gzip.compress("".join(lines).encode()))
 
     def add(self, spec: ClusterSpec) -> Cluster:
         def respond(node: Any, _: object) -> Result:
@@ -69,7 +69,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(pool, "up", made)
     monkeypatch.setattr(pool.rejections, "examine", lambda *_, **__: None)
     monkeypatch.setattr(
-        support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.computer)
+        support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.docker_host)
     )
     monkeypatch.setattr(support.daemon_host, "is_remote", lambda _: True)
     return made
@@ -160,7 +160,7 @@ class TestDoctor:
         self, host: Host, without: str, events: str, drills: str
     ) -> None:
         host.configure(without=without)
-        rows = playable.list_findings(host.computer.kernel_features(), "", ["use another"])
+        rows = playable.list_findings(host.docker_host.kernel_features(), "", ["use another"])
         for row, names in zip(rows, (events, drills), strict=True):
             if names:
                 assert row.found.startswith(f"not possible: {names} (the kernel lacks ")
@@ -169,7 +169,7 @@ class TestDoctor:
                 assert (row.verdict, row.found) == ("ok", "the kernel has all that they need")
 
     def test_unknown_is_not_impossible(self, host: Host) -> None:
-        events, _ = playable.list_findings(host.computer.kernel_features(), "", [])
+        events, _ = playable.list_findings(host.docker_host.kernel_features(), "", [])
         assert (events.verdict, events.found) == (
             "ok",
             "unknown until nodes run: zone-failure, dependency",
@@ -177,7 +177,7 @@ class TestDoctor:
 
     def test_drills_in_vms(self, host: Host) -> None:
         host.configure()
-        _, drills = playable.list_findings(host.computer.kernel_features(), "not Linux", [])
+        _, drills = playable.list_findings(host.docker_host.kernel_features(), "not Linux", [])
         assert (
             drills.found == "not possible: clock-skew, full-disk, kernel-panic, power-cut (no VMs)"
         )

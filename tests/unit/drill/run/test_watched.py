@@ -45,7 +45,7 @@ def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> No
     )
 
 
-def test_the_aim_is_the_node_whose_loss_is_felt_most(world: World) -> None:
+def test_the_aim_is_the_node_whose_loss_has_most_impact(world: World) -> None:
     watching(world, ShopApi([pod(ONE, "menu"), pod(TWO, "menu"), pod(TWO)]), "menu", "cart")
     aimed = world.lab.find_watched_node([ONE, TWO])
     assert aimed
@@ -194,7 +194,7 @@ def test_a_fault_that_hits_all_pods_is_announced(
     watching(world, ShopApi([pod(node) for node in nodes]))
     world.lab.baseline(1)
     with world.lab.fault(KillNode(ONE)):
-        *before, _ = world.told
+        *before, _ = world.messages
     assert len([line for line in before if "warning: the next fault hits" in line]) == warnings
 
 

@@ -33,7 +33,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(questions, "until", once)
 
 
-def told(planes: int, *broken: str) -> list[tuple[str, bool]]:
+def read_outcomes(planes: int, *broken: str) -> list[tuple[str, bool]]:
     """What a learner reads if commands with these words fail."""
 
     def script(_node: FakeNode, call: Call) -> Result:
@@ -65,15 +65,17 @@ def told(planes: int, *broken: str) -> list[tuple[str, bool]]:
         ("show stat", "the load balancer knows 3 API servers that are ready"),
     ],
 )
-def test_the_first_thing_that_does_not_work_is_the_last_one_told(broken: str, first: str) -> None:
-    *before, last = told(3, broken)
+def test_the_first_thing_that_does_not_work_is_the_last_one_reported(
+    broken: str, first: str
+) -> None:
+    *before, last = read_outcomes(3, broken)
     assert last == (first, False)
     assert all(good for _, good in before)
 
 
 @pytest.mark.parametrize(("planes", "asked"), [(1, 11), (3, 19)])
 def test_all_is_well(planes: int, asked: int) -> None:
-    assert len(told(planes)) == asked
+    assert len(read_outcomes(planes)) == asked
 
 
 def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

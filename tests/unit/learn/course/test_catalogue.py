@@ -28,15 +28,15 @@ def test_a_lab(repair: CourseLab) -> None:
         not repair.drill
         or (paths.repository() / "scenarios" / f"{repair.drill.replace('-', '_')}.py").exists()
     )
-    told = [
+    texts = [
         repair.title,
         repair.report,
         repair.teaches,
         *repair.hints,
         *(question.says for question in repair.ask),
     ]
-    assert all(text.keys() == set(LANGUAGES) for text in told)
-    assert all(re.search(r"[\u4e00-\u9fff]", text["zh"]) for text in told)
+    assert all(text.keys() == set(LANGUAGES) for text in texts)
+    assert all(re.search(r"[\u4e00-\u9fff]", text["zh"]) for text in texts)
     assert repair.wrong, "its test needs a tempting wrong repair"
     for question in repair.ask:
         assert question.run or question.pods

@@ -163,7 +163,7 @@ def test_data_must_outlive_the_pod(
         ("", "prices", ""),
     ],
 )
-def test_a_stale_cache_is_told_from_a_missing_restore(
+def test_a_stale_cache_is_distinguished_from_a_missing_restore(
     tmp_path: Path, stored: str, listed: str, seen: str
 ) -> None:
     everything = {"items": [{"metadata": {"name": listed}}]}

@@ -52,13 +52,13 @@ def test_commands_name_tasks_and_drills_that_there_are(command: course.LessonCom
 
 def test_chinese_is_chinese() -> None:
     for lesson in LESSONS:
-        said = [
+        passages = [
             lesson.title,
             lesson.question,
             lesson.answer,
             *(command.see for command in lesson.commands),
         ]
-        for texts in said:
+        for texts in passages:
             assert re.search(r"[\u4e00-\u9fff]", texts["zh"]), texts
             assert not re.search(r"[\u4e00-\u9fff]", texts["en"]), texts
 
@@ -86,7 +86,7 @@ def test_a_lesson_that_lacks_a_language_is_no_lesson() -> None:
         course.load_lessons(text)
 
 
-def test_a_wrong_name_is_told_the_nearest() -> None:
+def test_a_wrong_name_is_shown_the_nearest() -> None:
     with pytest.raises(InvalidSpec, match="selfhosting"):
         course.find_lesson("selfhostin")
 
@@ -142,10 +142,13 @@ def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch
     assert "course --break" in caught.value.todo[0]
 
 
-@pytest.mark.parametrize(("since", "is_told"), [(0.0, True), (1.0, False)])
+@pytest.mark.parametrize(("since", "is_reported"), [(0.0, True), (1.0, False)])
 def test_the_first_page_tells_of_an_interrupted_lab(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], since: float, is_told: bool
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    since: float,
+    is_reported: bool,
 ) -> None:
     monkeypatch.setattr(study, "load_progress", lambda _: study.LabProgress("no-room", since))
     course_pages.course(Console(), None, "en")
-    assert ("has not finished" in capsys.readouterr().out) == is_told
+    assert ("has not finished" in capsys.readouterr().out) == is_reported

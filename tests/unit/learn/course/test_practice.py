@@ -33,14 +33,14 @@ SAYS = {"en": "it works", "zh": "它能工作"}
 REPAIR = catalogue.find_lab("no-room")
 
 
-def told(world: World, question: LabCheck) -> tuple[bool, str]:
+def outcome_of(world: World, question: LabCheck) -> tuple[bool, str]:
     return run_check(world.cluster, "lab", question, within=0.1)
 
 
 class TestAsk:
     def test_a_command(self, world: World) -> None:
         question = LabCheck(says=SAYS, run="kubectl get node {worker-1}")
-        assert told(world, question)[0]
+        assert outcome_of(world, question)[0]
         assert world.lines()[-1].endswith("kubectl get node lab-worker-1")
 
     @pytest.mark.parametrize(
@@ -58,15 +58,15 @@ class TestAsk:
     )
     def test_a_failure_says_what_was_seen(self, world: World, result: Result, seen: str) -> None:
         world.before = lambda _node, _call: result
-        assert told(world, LabCheck(says=SAYS, run="true")) == (False, seen)
+        assert outcome_of(world, LabCheck(says=SAYS, run="true")) == (False, seen)
 
     def test_a_command_on_a_node(self, world: World) -> None:
-        assert told(world, LabCheck(says=SAYS, run="true", at="worker-2"))[0]
+        assert outcome_of(world, LabCheck(says=SAYS, run="true", at="worker-2"))[0]
         assert [line.partition(":")[0] for line in world.lines()] == ["worker-2"]
 
     def test_a_success_that_does_not_last(self, world: World) -> None:
         world.before = lambda _node, _call: NO if len(world.lines()) > 2 else None
-        good, seen = told(world, LabCheck(says=SAYS, run="true", stays=30))
+        good, seen = outcome_of(world, LabCheck(says=SAYS, run="true", stays=30))
         assert not good
         assert re.match(r"it held for \d+ s, then: ", seen)
 
@@ -81,12 +81,12 @@ class TestAsk:
 
         world.before = answer
         question = LabCheck(says=SAYS, pods=["worker-1", "worker-2"])
-        assert told(world, question) == (
+        assert outcome_of(world, question) == (
             False,
             "a new pod for lab-worker-2 does not start (Pending)",
         )
         second[:] = ["Running", *3 * ["Pending ContainerCreating"]]
-        assert told(world, question)[0], "a kubelet that works on a pod gets more time"
+        assert outcome_of(world, question)[0], "a kubelet that works on a pod gets more time"
         assert "kubectl delete " in world.lines()[-1]
 
 
@@ -184,7 +184,7 @@ def test_the_lab_of_an_older_version_opens() -> None:
 )
 def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
     repair = catalogue.find_lab(lab)
-    said = "".join(
+    message = "".join(
         pages.format_advice(
             repair,
             [(catalogue.NO_DOWNTIME_CHECK if downtime else repair.ask[0], (False, ""))],
@@ -192,8 +192,8 @@ def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
             "en",
         )
     )
-    assert advice in said
-    assert bool(said) == bool(advice)
+    assert advice in message
+    assert bool(message) == bool(advice)
 
 
 def test_the_changes_of_an_edit() -> None:

@@ -139,7 +139,7 @@ def test_a_drill_whose_process_was_killed_does_not_run_for_ever(
     assert look(follower(tmp_path, journal)) is None
 
 
-def test_what_is_broken_now_is_told_apart_from_what_a_killed_run_left(
+def test_what_is_broken_now_is_distinguished_from_what_a_killed_run_left(
     tmp_path: Path, journal: Journal
 ) -> None:
     journal.write(journal.entry("aaaaaaaa", "stop the kubelet", "", (), ()))

@@ -115,7 +115,7 @@ def test_nothing_new_still_shows_that_the_connection_lives() -> None:
     )
 
 
-def test_a_port_that_is_taken_is_said_so(server: Server, hub: Hub) -> None:
+def test_a_port_that_is_taken_is_reported(server: Server, hub: Hub) -> None:
     with pytest.raises(
         KubedrillError, match=f"the port {server.server_port} of 127.0.0.1 is taken"
     ):

@@ -113,14 +113,14 @@ def test_a_watch_that_gets_through_again_is_no_longer_lost() -> None:
         (pod("a", "", "Pending"), "Starting", "0/0", False),
     ],
 )
-def test_pods_are_told_in_kubectls_words(
+def test_pods_are_reported_in_kubectls_words(
     item: dict[str, Any], status: str, ready: str, well: bool
 ) -> None:
     seen = views.convert_pod(item)
     assert (seen.status, seen.ready, seen.well) == (status, ready, well)
 
 
-def test_nodes_are_computers_with_what_kubernetes_says_and_what_only_it_knows_of() -> None:
+def test_nodes_are_machines_with_what_kubernetes_says_and_what_only_it_knows_of() -> None:
     taint = {"key": "team", "value": "drill", "effect": "NoSchedule"}
     here = (
         NodeState("lb", "load-balancer", "x", "running"),
@@ -198,13 +198,13 @@ def _status(address: str, member: int, leader: int, **more: Any) -> dict[str, An
 
 
 def test_etcd_members_lead_follow_or_do_not_answer() -> None:
-    said = [
+    statuses = [
         _status("10.0.0.1", 7, 9),
         _status("10.0.0.2", 9, 9, dbSize=100),
         _status("10.0.0.4", 5, 0),
     ]
     names = {"10.0.0.1": "a", "10.0.0.2": "b", "10.0.0.3": "c", "10.0.0.4": "d"}
-    assert etcd.parse_members(json.dumps(said), names) == (
+    assert etcd.parse_members(json.dumps(statuses), names) == (
         Member("a", "follows", 4),
         Member("b", "leads", 4, 100),
         Member("c", "no response"),
@@ -214,8 +214,8 @@ def test_etcd_members_lead_follow_or_do_not_answer() -> None:
 
 
 def test_etcd_is_asked_where_a_control_plane_runs_and_for_every_one_by_its_address() -> None:
-    said = json.dumps([_status("10.0.0.2", 9, 9)])
-    provider = FakeProvider(script=lambda _node, _call: Result(1, said, "one is dead"))
+    statuses = json.dumps([_status("10.0.0.2", 9, 9)])
+    provider = FakeProvider(script=lambda _node, _call: Result(1, statuses, "one is dead"))
     provider.create_network("lab", NetworkSpec("10.0.0.0/24", {}))
     made = [
         provider.create_node("lab", NodeSpec(f"cp-{n}", "control-plane", f"10.0.0.{n}", "x"))
@@ -313,7 +313,7 @@ def test_a_silent_api_server_puts_older_polls_of_its_node_in_doubt() -> None:
         (HttpResponse(403, b"forbidden"), "HTTP status 403"),
     ],
 )
-def test_why_an_api_server_is_down_is_said_in_plain_words(
+def test_why_an_api_server_is_down_is_reported_in_plain_words(
     monkeypatch: pytest.MonkeyPatch, response: HttpResponse | Unanswered, why: str
 ) -> None:
     monkeypatch.setattr(feed, "ask_once", Mock(side_effect=[response]))

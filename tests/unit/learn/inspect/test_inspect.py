@@ -129,7 +129,7 @@ def test_a_file_says_whether_it_is_there_and_where() -> None:
     assert all(file.exists for file in logs)
 
 
-def test_an_apiserver_of_a_daemonset_is_told_as_such() -> None:
+def test_an_apiserver_of_a_daemonset_is_reported_as_such() -> None:
     """As after `selfhosting`: another pod, whose owner the API knows, and no manifest."""
     uid = parse.processes(recorded("control-plane.txt")["processes"])
     process = next(one for one in uid if one.program == "kube-scheduler")
@@ -213,7 +213,7 @@ def test_a_pod_of_a_deployment_that_is_ending_has_been_replaced(ended: bool) -> 
     assert (found["coredns"].state, found["kube-proxy"].state) == ("absent", "running")
 
 
-def test_a_kubelet_that_is_stopped_is_down_and_the_others_are_told() -> None:
+def test_a_kubelet_that_is_stopped_is_down_and_the_others_are_reported() -> None:
     def change(sections: dict[str, str]) -> None:
         without("kubelet")(sections)
         running = "ActiveState=active\nSubState=running"
@@ -252,7 +252,7 @@ def test_without_the_api_what_the_node_tells_remains() -> None:
     assert found["kubelet"].gates_from == "metrics: no control plane is running"
 
 
-def test_a_node_that_is_off_is_told_as_such() -> None:
+def test_a_node_that_is_off_is_reported_as_such() -> None:
     found = components(role="worker", error="the node is stopped")
     assert {name for name, one in found.items() if one.state == "unknown"} == {
         "kubelet",
@@ -267,7 +267,7 @@ def test_a_node_that_is_off_is_told_as_such() -> None:
     )
 
 
-def test_an_endpoint_that_refuses_is_told_with_its_reason() -> None:
+def test_an_endpoint_that_refuses_is_reported_with_its_reason() -> None:
     def change(sections: dict[str, str]) -> None:
         (pid,) = [
             line.split()[0]
@@ -332,7 +332,7 @@ def test_an_endpoint_that_refuses_is_told_with_its_reason() -> None:
         ),
     ],
 )
-def test_secrets_are_not_told_and_paths_are(name: str, text: str, shown: str) -> None:
+def test_secrets_are_not_reported_and_paths_are(name: str, text: str, shown: str) -> None:
     assert redaction.redact_value(name, text) == shown
 
 
@@ -456,8 +456,8 @@ part health timeout 0.3 cat {tmp_path}/meeting
 part weight nice
 finish
 """
-    told = parse.sections(shell.run(["bash", "-c", script]).stdout, "MARK")
-    assert told == {
+    sections = parse.sections(shell.run(["bash", "-c", script]).stdout, "MARK")
+    assert sections == {
         "costly": "",
         "words": "a b|it's|$x|*|",
         "health": "",

@@ -171,12 +171,12 @@ def test_a_row_is_printed_at_once_and_survives_ctrl_c(
     lab: Lab, end: float, row: str, verdict: str
 ) -> None:
     lab.monitor.gaps, lab.endpoint.holders = ((6, end),), [AddressHolder(FIRST, 0, 100)]
-    said: list[str] = []
-    lab.say = said.append
+    messages: list[str] = []
+    lab.say = messages.append
     lab.hold(5)
     check = FailoverCheck(lab, within=10)
     check.play("it dies", Harm.PROXY_DIES, FIRST)
-    assert said[1].endswith(f"watches {row}")
+    assert messages[1].endswith(f"watches {row}")
     with pytest.raises(InterruptedWithResults), check.judging():
         raise KeyboardInterrupt
     assert len(lab.endpoint.failovers) == 2
@@ -237,7 +237,7 @@ def test_heal_reaches_each_node_wherever_the_swap_was_killed(tmp_path: Path) -> 
         swap = SwapEndpoint(place.cluster, KUBEADM, None)
         with contextlib.suppress(faulty_world.Killed), inject(swap, place.cluster, place.journal):
             break
-        place.mended()
+        place.clear_failures()
         changed = {
             line.partition(":")[0] for line in place.lines() if f"mkdir {node_files.HOME}" in line
         }

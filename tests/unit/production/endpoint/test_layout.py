@@ -133,21 +133,26 @@ def test_a_nodes_own_address_is_its_own_in_all_files(tmp_path: Path, vrrp: str) 
 
 
 @pytest.mark.parametrize(
-    ("bind", "is_said"), [("192.0.2.200:8443", True), (":8443", False), ("192.0.2.1:8443", False)]
+    ("bind", "is_reported"),
+    [("192.0.2.200:8443", True), (":8443", False), ("192.0.2.1:8443", False)],
 )
 def test_the_mapping_names_the_sysctl_that_a_proxy_needs(
-    tmp_path: Path, bind: str, is_said: bool
+    tmp_path: Path, bind: str, is_reported: bool
 ) -> None:
     arranged = arrange(tmp_path, {"haproxy.cfg": haproxy(bind), "keepalived.conf": keepalived()})
-    assert ("ip_nonlocal_bind" in " ".join(arranged.mapping)) == is_said
+    assert ("ip_nonlocal_bind" in " ".join(arranged.mapping)) == is_reported
 
 
-@pytest.mark.parametrize(("second", "is_said"), [("priority 255", True), ("priority 254", False)])
+@pytest.mark.parametrize(
+    ("second", "is_reported"), [("priority 255", True), ("priority 254", False)]
+)
 def test_the_mapping_says_if_all_nodes_have_one_priority(
-    tmp_path: Path, second: str, is_said: bool
+    tmp_path: Path, second: str, is_reported: bool
 ) -> None:
     files = {"a/keepalived.conf": keepalived("priority 255"), "keepalived.conf": keepalived(second)}
-    assert ("all nodes have priority 255" in " ".join(arrange(tmp_path, files).mapping)) == is_said
+    assert (
+        "all nodes have priority 255" in " ".join(arrange(tmp_path, files).mapping)
+    ) == is_reported
 
 
 def test_a_script_finds_the_floating_address_only_where_it_is() -> None:
@@ -203,11 +208,11 @@ def test_a_cluster_without_a_worker_for_the_proxy_does_not_fit(tmp_path: Path) -
 
 
 @pytest.mark.parametrize(
-    ("drill", "fault", "said"),
+    ("drill", "fault", "message"),
     [("drain", "power", "only with"), ("endpoint-failover", "cut-off", "no fault")],
 )
-def test_a_fault_that_cannot_be_played_is_refused(drill: str, fault: str, said: str) -> None:
-    with pytest.raises(InvalidSpec, match=said):
+def test_a_fault_that_cannot_be_played_is_refused(drill: str, fault: str, message: str) -> None:
+    with pytest.raises(InvalidSpec, match=message):
         run_scenario([drill], fault=fault)
 
 
@@ -275,7 +280,7 @@ def test_files_from_windows(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("files", "said"),
+    ("files", "message"),
     [
         (
             {"haproxy.cfg": haproxy(port=1) + haproxy(port=2).replace("out", "other")},
@@ -295,13 +300,13 @@ def test_files_from_windows(tmp_path: Path) -> None:
         ({str(number): "" for number in range(201)}, "more than 200 files"),
     ],
 )
-def test_refusals(tmp_path: Path, files: dict[str, str], said: str) -> None:
-    with pytest.raises(InvalidSpec, match=said):
+def test_refusals(tmp_path: Path, files: dict[str, str], message: str) -> None:
+    with pytest.raises(InvalidSpec, match=message):
         arrange(tmp_path, files)
 
 
 @pytest.mark.parametrize(
-    ("drill", "name", "settings", "said"),
+    ("drill", "name", "settings", "message"),
     [
         ("drain", "kubeadm", [], "does not work with drain"),
         ("ha-failover", "kubadm", [], "did you mean"),
@@ -310,9 +315,9 @@ def test_refusals(tmp_path: Path, files: dict[str, str], said: str) -> None:
     ],
 )
 def test_the_command_refuses_before_it_starts(
-    drill: str, name: str, settings: list[str], said: str
+    drill: str, name: str, settings: list[str], message: str
 ) -> None:
-    with pytest.raises(KubedrillError, match=said):
+    with pytest.raises(KubedrillError, match=message):
         run_scenario([drill], settings=settings, endpoint=name)
 
 
@@ -376,8 +381,8 @@ http { server { location / { proxy_pass https://opensesame.1@chat.invalid/opense
 
 def test_a_programs_words_name_the_users_file() -> None:
     host = layout.arrange(directory.read("kubeadm")).hosts[0]
-    said = f"({node_files.FILES}/keepalived.conf: Line 17) Unknown keyword 'x'"
-    assert install.clean_output(said, "keepalived", host) == [
+    message = f"({node_files.FILES}/keepalived.conf: Line 17) Unknown keyword 'x'"
+    assert install.clean_output(message, "keepalived", host) == [
         "first/keepalived.conf:17: Unknown keyword 'x'"
     ]
 

@@ -100,7 +100,7 @@ def test_a_wildcard_takes_only_its_own_directory(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("files", "said"),
+    ("files", "message"),
     [
         (
             {"keepalived.conf": VRRP, "haproxy.cfg.j2": PROXY},
@@ -130,6 +130,6 @@ def test_a_wildcard_takes_only_its_own_directory(tmp_path: Path) -> None:
         ({"keepalived.conf": VRRP.replace("192.0.2.10", "MY_VIP")}, "keepalived.conf:3: 'MY_VIP'"),
     ],
 )
-def test_a_refusal_names_its_file(tmp_path: Path, files: dict[str, str], said: str) -> None:
-    with pytest.raises(InvalidSpec, match=said):
+def test_a_refusal_names_its_file(tmp_path: Path, files: dict[str, str], message: str) -> None:
+    with pytest.raises(InvalidSpec, match=message):
         arrange(tmp_path, files)

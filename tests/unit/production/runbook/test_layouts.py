@@ -213,7 +213,7 @@ def test_a_script_gets_what_it_sources(text: str) -> None:
 def test_a_sourced_file_that_is_missing_is_named(text: str, warning: str) -> None:
     loaded = load(write({"run.sh": text, "../.env": "", "../a.sh": ""}))
     assert list(loaded.files.contents) == ["run.sh"]
-    assert [warning in said for said in loaded.warnings] == ([True] if warning else [])
+    assert [warning in message for message in loaded.warnings] == ([True] if warning else [])
 
 
 def test_a_preparation_gets_what_it_sources() -> None:
@@ -251,7 +251,7 @@ def test_the_interpreter_decides_what_is_bad_syntax() -> None:
         ("steps.yml", "ops", {"tasks": [{"import_tasks": "steps.yml"}]}),
     ],
 )
-def test_a_role_is_told_its_playbook(given: str, place: str, work: dict[str, object]) -> None:
+def test_a_role_is_shown_its_playbook(given: str, place: str, work: dict[str, object]) -> None:
     paths = ("roles/patch/tasks/main.yml", "alone/tasks/main.yml", "steps.yml")
     write(dict.fromkeys(paths, "- {name: Reboot, reboot: {msg: !unsafe a}}"))
     with pytest.raises(InvalidSpec, match="not a playbook") as refusal:

@@ -88,10 +88,10 @@ class Drain:
     def __init__(self, replicas: int) -> None:
         self.objects = build_blocked_drain(replicas)
         self.requests: list[str] = []
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.is_down = False
         self._time = 0
-        self.watch = DrainWatch(cast(Kube, self), lambda: self._time, self.said.append)
+        self.watch = DrainWatch(cast(Kube, self), lambda: self._time, self.messages.append)
 
     def items(self, path: str, **_: object) -> list[dict[str, Any]]:
         self.requests.append(path)
@@ -109,13 +109,13 @@ class Drain:
 def test_a_blocked_drain_is_named_once_and_while_it_lasts(replicas: int, seconds: int) -> None:
     drain = Drain(replicas)
     drain.wait(seconds)
-    assert (drain.said, drain.watch.describe()) == ([], "")
+    assert (drain.messages, drain.watch.describe()) == ([], "")
     drain.wait(1)
     assert drain.watch.describe() == BLOCKED.format(replicas)
     drain.wait(60)
     drain.objects[PODS] = []
     drain.wait(5)
-    assert (drain.said, drain.watch.describe()) == ([BLOCKED.format(replicas)], "")
+    assert (drain.messages, drain.watch.describe()) == ([BLOCKED.format(replicas)], "")
 
 
 def test_a_drain_that_evicts_one_pod_after_another_is_no_news() -> None:
@@ -123,7 +123,7 @@ def test_a_drain_that_evicts_one_pod_after_another_is_no_news() -> None:
     for left in range(5, 0, -1):
         drain.objects[PODS] = [build_pod(f"web-{number}") for number in range(left)]
         drain.wait(15)
-    assert not drain.said
+    assert not drain.messages
 
 
 @pytest.mark.parametrize("owner", ["DaemonSet", "Node"])
@@ -131,7 +131,7 @@ def test_a_pod_that_a_drain_leaves_blocks_nothing(owner: str) -> None:
     drain = Drain(replicas=2)
     drain.objects[PODS] = [build_pod("web-1", owner)]
     drain.wait(60)
-    assert not drain.said
+    assert not drain.messages
 
 
 @pytest.mark.parametrize("is_down", [False, True])
@@ -166,4 +166,4 @@ def test_the_wait_shows_the_task_and_the_blocked_drain(
     assert lines[-1] == (
         f'waiting for "Drain" on worker-1 (giving up in 3580 s); now: {BLOCKED.format(2)}'
     )
-    assert any(line.endswith(BLOCKED.format(2)) for line in cluster.said)
+    assert any(line.endswith(BLOCKED.format(2)) for line in cluster.messages)

@@ -258,8 +258,8 @@ def test_the_runbook_finds_the_snapshot_on_all_control_planes_and_etcd_nodes(
         (SNAPSHOT, f"lab-etcd-2:{SNAPSHOT}"),
     ]
     assert f"./mine.sh {SNAPSHOT}" in cluster.jump_host.text(f"{HOME}/run.sh")
-    assert f"$ etcdctl snapshot save {SNAPSHOT}     (on lab-etcd-1)" in str(cluster.said)
-    assert f"only the snapshot has the ConfigMap {IN_SNAPSHOT}" in str(cluster.said)
+    assert f"$ etcdctl snapshot save {SNAPSHOT}     (on lab-etcd-1)" in str(cluster.messages)
+    assert f"only the snapshot has the ConfigMap {IN_SNAPSHOT}" in str(cluster.messages)
 
 
 def test_the_markers_are_config_maps_in_the_drills_namespace(alone: Restore) -> None:
@@ -296,7 +296,7 @@ def test_a_restore_that_also_upgrades_does_not_pass(alone: Restore) -> None:
     assert unchecked.measured.startswith("it calls kubeadm upgrade")
 
 
-def test_a_runbook_that_breaks_off_is_told_why_and_what_it_lacked(alone: Restore) -> None:
+def test_a_runbook_that_breaks_off_learns_why_and_what_it_lacked(alone: Restore) -> None:
     alone.cluster.status = 7
     alone.cluster.block(FIRST, "backups.example")
     lab, _ = alone.run_runbook()
@@ -355,7 +355,7 @@ def test_the_markers_are_swapped_after_the_snapshot(alone: Restore) -> None:
 
 
 @pytest.mark.parametrize("status", [0, 1])
-def test_a_restore_with_a_new_etcdctl_is_told_etcdutl(alone: Restore, status: int) -> None:
+def test_a_restore_with_a_new_etcdctl_is_shown_etcdutl(alone: Restore, status: int) -> None:
     cluster = alone.cluster
     cluster.status = status
     alone.members[FIRST].keys = [AFTER_SNAPSHOT]

@@ -57,8 +57,8 @@ class Bench:
 
         self.cluster.node(name).refused = [command]
 
-    def has_said(self, text: str) -> bool:
-        return any(line.endswith(text) for line in self.cluster.said)
+    def has_printed(self, text: str) -> bool:
+        return any(line.endswith(text) for line in self.cluster.messages)
 
 
 @pytest.fixture
@@ -126,7 +126,7 @@ def test_the_runbook_is_loaded_for_the_nodes_and_the_checked_work(
     bench.cluster.tools = replace(bench.cluster.tools, load=check)
     bench.checked_work = [Work.RESTORE]
     bench.begin()
-    assert bench.has_said("loading")
+    assert bench.has_printed("loading")
 
 
 def test_a_runbook_that_is_refused_changes_no_node(bench: Bench, cluster: RunbookWorld) -> None:
@@ -153,10 +153,10 @@ def test_each_step_is_announced(bench: Bench, cluster: RunbookWorld) -> None:
     session = bench.run()
     session.await_background_jobs()
     session.end()
-    assert bench.has_said(f"fetching sshd for lab-{PLANE}")
-    assert bench.has_said("reach only the cluster from now on (after 3.0 s)")
-    assert bench.has_said("running mine.sh")
-    assert bench.has_said("the runbook has ended")
+    assert bench.has_printed(f"fetching sshd for lab-{PLANE}")
+    assert bench.has_printed("reach only the cluster from now on (after 3.0 s)")
+    assert bench.has_printed("running mine.sh")
+    assert bench.has_printed("the runbook has ended")
     assert cluster.shown_waits == [
         "waiting for the nodes to be prepared",
         "waiting for the runbook",
@@ -190,7 +190,7 @@ def test_an_upgrade_gets_the_packages_and_images_of_its_version(
         '{"data": {"ClusterConfiguration": "{}"}}'
     )
     bench.begin(upgrade_to="1.34")
-    assert bench.has_said("finding 1.34 for lab")
+    assert bench.has_printed("finding 1.34 for lab")
     assert any(call.argv[-2:] == (OLD, NEW) for call in cluster.jump_host.calls)
     for node in map(cluster.node, (PLANE, WORKER)):
         commands = [call.argv for call in node.calls]
@@ -201,7 +201,7 @@ def test_an_upgrade_gets_the_packages_and_images_of_its_version(
     assert [bind.split(":")[0] for bind in cluster.docker.binds] == ["old-store", "new-store"]
     for name in (WORKER, "jump-host"):
         assert f"172.28.0.4 {repository.HOST}\n" in cluster.node(name).text(f"{HOME}/hosts")
-    assert bench.has_said(f"that of {OLD}, and {repository.url_for_version(NEW)} has {NEW}")
+    assert bench.has_printed(f"that of {OLD}, and {repository.url_for_version(NEW)} has {NEW}")
     assert bench.lab.internal.notes == [
         "etcd and CoreDNS kept the same binaries: these nodes lack the official images"
     ]
@@ -215,7 +215,7 @@ def test_a_runbook_is_ended_after_an_hour(bench: Bench, cluster: RunbookWorld) -
     session = bench.run()
     assert cluster.waited == 3600
     assert not cluster.docker.has_jump_host
-    assert bench.has_said("the runbook has ended: " + session.problem)
+    assert bench.has_printed("the runbook has ended: " + session.problem)
     assert session.problem == "it did not end within 60 minutes"
     assert session.find_hindrance() == "the runbook broke off"
 
@@ -247,7 +247,7 @@ def test_output_is_shown_without_colors_and_empty_lines(
 @pytest.mark.parametrize(
     ("tasks", "place"), [([], ""), (["One", "Two", "Three"], ' in the task "Three"')]
 )
-def test_a_script_that_fails_is_told_its_last_task(
+def test_a_script_that_fails_is_shown_its_last_task(
     bench: Bench, cluster: RunbookWorld, tasks: list[str], place: str
 ) -> None:
     cluster.status = 1

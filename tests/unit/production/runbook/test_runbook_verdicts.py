@@ -126,7 +126,7 @@ def test_a_script_that_went_on_without_its_library_cannot_pass(
     assert run.verdict == verdict
 
 
-def test_a_runbook_that_calls_apt_is_told_that_nothing_changed(
+def test_a_runbook_that_calls_apt_learns_that_nothing_changed(
     play: Drill, cluster: RunbookWorld
 ) -> None:
     upgrade = partial(cluster.run_command, "worker-1", "apt-get dist-upgrade")
@@ -508,7 +508,7 @@ def test_a_runbook_that_was_hindered_is_not_failed_for_what_it_left(
     assert excuse in run.reason
 
 
-def test_a_runbook_that_broke_off_is_told_the_block(play: Drill, cluster: RunbookWorld) -> None:
+def test_a_runbook_that_broke_off_is_shown_the_block(play: Drill, cluster: RunbookWorld) -> None:
     cluster.status = 7
     run = play(partial(cluster.block, "worker-1", ADDRESS))
     assert f'"Reboot": the firewall kept it from {ADDRESS}' in run.reason

@@ -181,7 +181,7 @@ def test_any_other_version_is_refused(start: str, target: str) -> None:
         offer.require_valid_step(start, target)
 
 
-def test_what_cannot_work_here_is_said_beforehand() -> None:
+def test_what_cannot_work_here_is_reported_beforehand() -> None:
     assert offer.list_warnings(NEW, ["v1.34.3", "10.1.34.7"], cgroup=1) == []
     assert offer.list_warnings("1.35.0", [], cgroup=2) == []
     cgroup, patch = offer.list_warnings("1.35.0", ["v1.35.2"], cgroup=1)

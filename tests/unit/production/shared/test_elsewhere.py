@@ -46,12 +46,14 @@ def test_a_drill_runs_with_the_users_image_and_limit(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(elsewhere.rights, "require", lambda _, name: ran.append(name))
     monkeypatch.setattr(elsewhere.obstacles, "require_none", lambda _, name: ran.append(name))
     monkeypatch.setattr(
-        elsewhere.runner, "run", lambda drill, there, *_, **told: ran.append((there.image, told))
+        elsewhere.runner,
+        "run",
+        lambda drill, there, *_, **arguments: ran.append((there.image, arguments)),
     )
     Elsewhere("shop", image="r/x", stop_when="service 10s").run(DRILLS["drain"], Console())
-    *names, (image, told) = ran
+    *names, (image, arguments) = ran
     assert (names, image) == (["drain", "drain"], "r/x")
-    assert told["parts"].lab.keywords == {"limit": Limit("pod-service", 10)}
+    assert arguments["parts"].lab.keywords == {"limit": Limit("pod-service", 10)}
 
 
 @pytest.fixture
@@ -76,7 +78,7 @@ def test_the_command_hands_the_cluster_to_its_child(
     ("names", "name", "stop_when"),
     [(["upgrade"], "", ""), (["hello"], "lab", ""), (["hello"], "", "api")],
 )
-def test_mistakes_are_told_before_pytest_begins(
+def test_mistakes_are_reported_before_pytest_begins(
     kubeconfig: str, names: list[str], name: str, stop_when: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     FakeChild(monkeypatch)

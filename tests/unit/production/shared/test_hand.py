@@ -45,8 +45,8 @@ class Api:
             case ("get", "pod", *_):
                 return Result(0, json.dumps(self.pod) if self.pod else "", "")
             case ("create", *_) if self.refuses:
-                said, self.refuses = self.refuses, ""
-                return Result(1, "", said)
+                message, self.refuses = self.refuses, ""
+                return Result(1, "", message)
             case ("create", *_):
                 made = list(yaml.safe_load_all(stdin or ""))
                 self.created += [one["kind"] for one in made]
@@ -93,7 +93,7 @@ def test_a_missing_namespace_is_created_with_its_pod_security_level(api: Api) ->
     assert api.created == ["Namespace", "Role", "RoleBinding", "Pod"]
 
 
-def test_the_pod_of_another_computer_means_that_a_node_is_broken_already(api: Api) -> None:
+def test_the_pod_of_another_host_means_that_a_node_is_broken_already(api: Api) -> None:
     one(api, "worker-2").run(["ls"])
     assert api.pod
     with pytest.raises(Busy, match="breaks the node worker-2"):
@@ -171,7 +171,7 @@ def test_a_pull_secret_is_named_in_the_pod() -> None:
 
 
 def test_only_the_own_pod_is_removed(api: Api) -> None:
-    """Whoever deletes the pod of another computer's drill ends that drill's fault."""
+    """Whoever deletes the pod of another host's drill ends that drill's fault."""
     hand.remove(api.kubectl)
     one(api).run(["ls"])
     assert api.pod

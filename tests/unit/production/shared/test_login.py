@@ -162,8 +162,8 @@ def test_kubectl_gets_the_users_files_and_context(
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", str(tool.parent), prepend=":")
     assert kubectl.program() == str(tool)
-    said = Login.of().kubectl("apply", "-f", "-", stdin="a: $(b)").stdout
-    assert said.splitlines() == [
+    output = Login.of().kubectl("apply", "-f", "-", stdin="a: $(b)").stdout
+    assert output.splitlines() == [
         f"{files[0]}:{files[1]}",
         "--context=shop",
         "apply",

@@ -1,4 +1,4 @@
-"""The nodes of a foreign cluster: what runs there, what runs on this computer,
+"""The nodes of a foreign cluster: what runs there, what runs on this host,
 and what is refused.
 """
 
@@ -24,7 +24,7 @@ from kubedrill.system.shell import Result
 
 
 class Here(NodeShell):
-    """A hand that reaches this computer."""
+    """A hand that reaches this host."""
 
     def __init__(self) -> None: ...
 
@@ -96,18 +96,18 @@ def cluster(desk: LocalKubectl) -> ForeignCluster:
 def test_the_api_is_called_from_here_whatever_control_planes_there_are(
     cluster: ForeignCluster,
 ) -> None:
-    said = perform.on_a_control_plane(
+    output = perform.on_a_control_plane(
         RemoteNodes.of(cluster), Command(ANY_CONTROL_PLANE, ("kubectl", "get"))
     )
-    assert said.stdout.endswith("get\n")
+    assert output.stdout.endswith("get\n")
 
 
 def test_only_nodes_that_may_be_broken_are_reached(cluster: ForeignCluster) -> None:
-    computers = RemoteNodes.of(cluster, {"cp": "no quorum", "worker-1": ""})
-    assert isinstance(computers.node("worker-1"), RemoteNode)
+    remote_nodes = RemoteNodes.of(cluster, {"cp": "no quorum", "worker-1": ""})
+    assert isinstance(remote_nodes.node("worker-1"), RemoteNode)
     with pytest.raises(KubedrillError, match="no fault is possible on cp: no quorum"):
-        computers.node("cp").run(["systemctl", "stop", "kubelet"])
+        remote_nodes.node("cp").run(["systemctl", "stop", "kubelet"])
     with pytest.raises(KubedrillError, match="worker-1: use --allow nodes"):
         RemoteNodes.of(cluster).node("worker-1").run(["true"])
     with pytest.raises(NotFound, match="worker-2"):
-        computers.node("worker-2")
+        remote_nodes.node("worker-2")

@@ -128,10 +128,10 @@ def test_only_a_deployment_that_nobody_else_scales_is_scaled(pods: list[Object],
 
 def test_a_horizontal_autoscaler_counts_if_the_user_may_see_it() -> None:
     kubectl = FakeKubectl(kubeadm(1, 2))
-    said = json.dumps(
+    output = json.dumps(
         {"items": [{"spec": {"scaleTargetRef": {"kind": "Deployment", "name": "coredns"}}}]}
     )
     kubectl.script = lambda arguments, _: (
-        Result(0, said, "") if "horizontalpodautoscalers" in arguments else None
+        Result(0, output, "") if "horizontalpodautoscalers" in arguments else None
     )
     assert "HorizontalPodAutoscaler" in impossible(kubectl)["dns"]

@@ -72,9 +72,9 @@ def test_objects_get_a_namespace_that_is_created_if_it_is_missing(make: Make) ->
     assert (made["kind"], made["metadata"]["namespace"]) == ("Deployment", "kubedrill")
 
 
-@pytest.mark.parametrize("said", [Result(0, "namespace/kubedrill\n", ""), FORBIDDEN])
-def test_a_namespace_of_the_administrator_is_used(make: Make, said: Result) -> None:
-    there, login = make({NAME: said})
+@pytest.mark.parametrize("result", [Result(0, "namespace/kubedrill\n", ""), FORBIDDEN])
+def test_a_namespace_of_the_administrator_is_used(make: Make, result: Result) -> None:
+    there, login = make({NAME: result})
     there.apply(workload.service("hello"))
     assert login.lines() == [NAME, "apply -f -"]
 
@@ -87,7 +87,7 @@ def test_who_may_not_create_it_learns_what_an_administrator_has_to_do(make: Make
 
 
 @pytest.mark.parametrize(
-    ("said", "deleted"),
+    ("result", "deleted"),
     [
         (Result(0, "", ""), []),
         (
@@ -103,9 +103,9 @@ def test_who_may_not_create_it_learns_what_an_administrator_has_to_do(make: Make
     ids=["there is none", "kubedrill's own", "another's", "without labels", "unknown"],
 )
 def test_only_what_kubedrill_created_is_removed(
-    make: Make, said: Result, deleted: list[str]
+    make: Make, result: Result, deleted: list[str]
 ) -> None:
-    there, login = make({JSON: said})
+    there, login = make({JSON: result})
     RemoteCaretaker(foreign(login), Console()).clear(there)
     lines = {
         "s": "delete secret probe-requests --namespace kubedrill --ignore-not-found --wait=false",
@@ -128,7 +128,7 @@ def test_each_kind_that_a_drill_may_create_is_removed(make: Make) -> None:
             assert set(rule.resources) <= {*removed_kinds, "secrets"}
 
 
-def test_what_cannot_be_removed_is_told(make: Make, capsys: pytest.CaptureFixture[str]) -> None:
+def test_what_cannot_be_removed_is_reported(make: Make, capsys: pytest.CaptureFixture[str]) -> None:
     there, login = make({JSON: FORBIDDEN})
     login.__dict__["answer"] = lambda line: FORBIDDEN
     RemoteCaretaker(foreign(login), Console()).clear(there)
@@ -147,7 +147,7 @@ def test_the_report_names_the_context_not_settings_that_nobody_knows(make: Make)
     }
 
 
-def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(make: Make) -> None:
+def test_an_image_that_no_node_can_pull_is_reported_once_with_what_helps(make: Make) -> None:
     there, _ = make({})
     pod = PodSnapshot(
         there.namespace,
@@ -168,7 +168,7 @@ def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(make: Make)
     assert "kubedrill build --image" in step.text
 
 
-def test_nobody_is_told_to_remove_what_others_need(make: Make) -> None:
+def test_nobody_is_advised_to_remove_what_others_need(make: Make) -> None:
     """Whatever keeps pods away: taints, cordons, quotas, webhooks."""
     there, _ = make({})
     pod = PodSnapshot(
@@ -330,7 +330,7 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
         ("ip-10-0-0-1", "", "FailedCreatePodSandBox", False),
     ],
 )
-def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
+def test_what_the_scheduler_or_a_kubelet_knows_is_reported_at_once(
     make: Make, node: str, why: str, event: str, ends: bool
 ) -> None:
     """Also to a user with one Role, who may not list nodes."""
@@ -339,8 +339,8 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
         def nodes(self) -> tuple[NodeSnapshot, ...]:
             raise ApiUnavailable("/api/v1/nodes returned 403")
 
-    clock, told = Clock(), dict[str, float]()
-    there, _ = make({}, WithoutNodes, clock, lambda line: told.setdefault(line, clock.time))
+    clock, times = Clock(), dict[str, float]()
+    there, _ = make({}, WithoutNodes, clock, lambda line: times.setdefault(line, clock.time))
     lacks = "image" if why.startswith("ImagePullBackOff") else ""
     pod = PodSnapshot(
         there.namespace, "hello-1", node, "", "Pending", False, 0, False, {}, why=why, lacks=lacks
@@ -350,7 +350,9 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     with pytest.raises(Inconclusive):
         workload.await_hello(there, 2, within=300)
     assert (
-        min(at for line, at in told.items() if "the pod hello-1" in line and (why or event) in line)
+        min(
+            at for line, at in times.items() if "the pod hello-1" in line and (why or event) in line
+        )
         < 6
     )
     assert (clock.time < 25) == ends

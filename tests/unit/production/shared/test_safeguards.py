@@ -34,6 +34,6 @@ CORDONED = [*kubeadm(1, 1), node("worker-2", cordoned=True)]
     ],
 )
 def test_each_reason(nodes: list[Object], victim: str, why: str) -> None:
-    said = explain_refusals(nodes)[victim]
-    assert why in said
-    assert bool(why) == bool(said)
+    reason = explain_refusals(nodes)[victim]
+    assert why in reason
+    assert bool(why) == bool(reason)

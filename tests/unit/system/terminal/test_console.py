@@ -36,7 +36,7 @@ def test_a_step_that_fails(capsys: Capture, error: BaseException, ending: str) -
     assert re.search(rf"the step: {ending} after \d+\.\d s\n$", capsys.readouterr().out)
 
 
-def test_what_is_said_is_printed_as_it_is(capsys: Capture) -> None:
+def test_what_is_reported_is_printed_as_it_is(capsys: Capture) -> None:
     Console().say("[bold]brackets[/] :smile: 'x'")
     assert "[bold]brackets[/] :smile: 'x'" in capsys.readouterr().out
 

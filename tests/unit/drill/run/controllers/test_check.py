@@ -35,7 +35,7 @@ def test_a_sound_controller_passes_at_once_and_another_workload_is_named(
         ContainerRun(pod, "main", 0, 0, True) for pod in ("shop/web-1", "drill/hello-1")
     ]
     assert (play(fake, 1, 125), fake.time, fake.cuts) == ("passed", 129, [105])
-    assert fake.said[-1] == (
+    assert fake.messages[-1] == (
         "controllers: PASS: both controllers watch again; "
         "as the last, shop/mirror watched again after 20 s "
         "(allowed: 150 s); not measured: shop/web"
@@ -44,7 +44,7 @@ def test_a_sound_controller_passes_at_once_and_another_workload_is_named(
 
 def test_kubernetes_own_rows_do_not_pass_for_the_user(fake: ControllerLab) -> None:
     assert play(fake) == "inconclusive"
-    assert fake.said[-1].startswith(
+    assert fake.messages[-1].startswith(
         "controllers: UNDECIDED: shop/mirror was not measured: no watch or list"
     )
 
@@ -89,7 +89,7 @@ def test_who_stops_at_our_own_restart_does_not_pass(
     assert play(fake, 1, 125) == ("inconclusive" if named else "passed")
     assert (
         not named
-        or f"{named} was not measured: it stopped at kubedrill's own restart" in fake.said[-1]
+        or f"{named} was not measured: it stopped at kubedrill's own restart" in fake.messages[-1]
     )
 
 

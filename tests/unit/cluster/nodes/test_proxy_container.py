@@ -1,4 +1,4 @@
-"""The container through which another computer reaches a cluster."""
+"""The container through which another host reaches a cluster."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ from kubedrill.system.errors import KubedrillError
 
 def test_one_that_never_started_is_removed() -> None:
     """Otherwise the next `up` would take it for the entrance."""
-    engine = Mock(spec=Docker)
-    engine.containers.return_value = []
-    engine.act.side_effect = KubedrillError("port is already allocated")
+    docker = Mock(spec=Docker)
+    docker.containers.return_value = []
+    docker.act.side_effect = KubedrillError("port is already allocated")
     place = Mock(spec=DockerLocation, publish="0.0.0.0")
     metadata = {PROXY: "http://lab:secret@192.0.2.7:4000"}
     with pytest.raises(KubedrillError, match="port is already allocated"):
-        entrance.ensure(engine, "lab", "172.28.0.0/24", metadata, "node", place)
+        entrance.ensure(docker, "lab", "172.28.0.0/24", metadata, "node", place)
     made, removed = (
-        engine.create_container.call_args.args[0],
-        engine.remove_container.call_args.args[0],
+        docker.create_container.call_args.args[0],
+        docker.remove_container.call_args.args[0],
     )
     assert made == removed == "lab-entrance"
 
 
 def test_a_stopped_one_is_started_again() -> None:
-    engine = Mock(spec=Docker)
-    engine.containers.return_value = [{"Id": "0a", "State": "exited"}]
-    assert entrance.reopen(engine, "lab", {})
-    engine.act.assert_called_once_with("start", "0a")
+    docker = Mock(spec=Docker)
+    docker.containers.return_value = [{"Id": "0a", "State": "exited"}]
+    assert entrance.reopen(docker, "lab", {})
+    docker.act.assert_called_once_with("start", "0a")

@@ -1,4 +1,4 @@
-"""What must work on each engine of second_engine.py."""
+"""What must work on each engine of second_docker.py."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from pathlib import Path
 
 import annotations as test_annotations
 import pytest
-import second_engine
+import second_docker
 from engines import TestedEngine
-from second_engine import SecondEngine
+from second_docker import SecondDocker
 
 from kubedrill.cluster.images.formats import oci
 from kubedrill.cluster.images.nodes import store
@@ -31,27 +31,27 @@ _OLD_ADDRESS = "0123456789abcdef"
 
 
 @contextlib.contextmanager
-def started_with_build(engine: TestedEngine) -> Iterator[SecondEngine]:
-    with second_engine.started(engine) as started:
+def started_with_build(engine: TestedEngine) -> Iterator[SecondDocker]:
+    with second_docker.started(engine) as started:
         started.kubedrill(*BUILD)
         yield started
 
 
 @contextlib.contextmanager
-def cluster(engine: SecondEngine, *flags: str) -> Iterator[None]:
+def cluster(docker: SecondDocker, *flags: str) -> Iterator[None]:
     """Run a cluster of one node, and check that `down` leaves nothing of it."""
     try:
-        engine.kubedrill(*UP, *flags)
+        docker.kubedrill(*UP, *flags)
         yield
     finally:
-        engine.kubedrill("down", "--name", NAME)
+        docker.kubedrill("down", "--name", NAME)
     for listing in (["ps", "--all"], ["volume", "ls"], ["network", "ls"], ["images"]):
-        assert NAME not in engine.client(*listing)
+        assert NAME not in docker.client(*listing)
 
 
-def run_tests(engine: SecondEngine, *tests: str) -> None:
+def run_tests(docker: SecondDocker, *tests: str) -> None:
     """Run tests of other files beside an engine. Skip if busy cores left one without a verdict."""
-    result = engine.run(sys.executable, "-m", "pytest", "-q", "--tb=short", *tests, check=False)
+    result = docker.run(sys.executable, "-m", "pytest", "-q", "--tb=short", *tests, check=False)
     assert result.status == 0, result.output
     no_verdict = re.search(rf"{test_annotations.NO_VERDICT}.*", result.stdout)
     if no_verdict:
@@ -59,55 +59,55 @@ def run_tests(engine: SecondEngine, *tests: str) -> None:
     assert result.stdout.splitlines()[-1].startswith(f"{len(tests)} passed"), result.output
 
 
-def kubectl(engine: SecondEngine, *words: str) -> str:
-    return engine.client("exec", NODE, "kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", *words)
+def kubectl(docker: SecondDocker, *words: str) -> str:
+    return docker.client("exec", NODE, "kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", *words)
 
 
-def check_load_stop_and_restore(engine: SecondEngine, directory: Path) -> None:
+def check_load_stop_and_restore(docker: SecondDocker, directory: Path) -> None:
     """A loaded image and an object outlast `stop` and a checkpoint. A later object does not."""
     with tarfile.open(directory / "layer.tar", "w") as tar:
         oci.add(tar, "file", b"content")
     # Podman calls it localhost/loaded:1, but a pod asks for the name that its user typed.
-    engine.client("import", str(directory / "layer.tar"), "loaded:1")
-    with cluster(engine):
-        engine.kubedrill("load", "loaded:1", "--name", NAME)
-        kubectl(engine, "create", "configmap", "before")
-        engine.kubedrill("stop", "--name", NAME)
-        engine.kubedrill("start", "--name", NAME)
-        engine.kubedrill("checkpoint", "first", "--name", NAME)
-        kubectl(engine, "create", "configmap", "after")
+    docker.client("import", str(directory / "layer.tar"), "loaded:1")
+    with cluster(docker):
+        docker.kubedrill("load", "loaded:1", "--name", NAME)
+        kubectl(docker, "create", "configmap", "before")
+        docker.kubedrill("stop", "--name", NAME)
+        docker.kubedrill("start", "--name", NAME)
+        docker.kubedrill("checkpoint", "first", "--name", NAME)
+        kubectl(docker, "create", "configmap", "after")
 
-        engine.kubedrill("restore", "first", "--name", NAME)
+        docker.kubedrill("restore", "first", "--name", NAME)
 
-        config_maps = kubectl(engine, "get", "configmaps", "--output=name").split()
+        config_maps = kubectl(docker, "get", "configmaps", "--output=name").split()
         assert "configmap/before" in config_maps
         assert "configmap/after" not in config_maps
-        images = engine.client("exec", NODE, "ctr", "--namespace=k8s.io", "images", "ls", "-q")
+        images = docker.client("exec", NODE, "ctr", "--namespace=k8s.io", "images", "ls", "-q")
         assert "docker.io/library/loaded:1" in images.split()
 
 
-def check_prune(engine: SecondEngine) -> None:
+def check_prune(docker: SecondDocker) -> None:
     """`prune` removes the image and the store of an older build, and keeps the current ones."""
-    (node_image,) = _list_node_images(engine)
-    (current_store,) = _list_stores(engine)
-    engine.client("tag", node_image, f"docker.io/kubedrill/node:{_OLD_ADDRESS}")
-    engine.client("volume", "create", f"--label={store.LABEL}=v1", f"kubedrill-{_OLD_ADDRESS}")
+    (node_image,) = _list_node_images(docker)
+    (current_store,) = _list_stores(docker)
+    docker.client("tag", node_image, f"docker.io/kubedrill/node:{_OLD_ADDRESS}")
+    docker.client("volume", "create", f"--label={store.LABEL}=v1", f"kubedrill-{_OLD_ADDRESS}")
 
-    engine.kubedrill("prune")
+    docker.kubedrill("prune")
 
-    assert _list_node_images(engine) == [node_image]
-    assert _list_stores(engine) == [current_store]
+    assert _list_node_images(docker) == [node_image]
+    assert _list_stores(docker) == [current_store]
     # Other users than root cannot measure a volume themselves.
     measure = "import json; from kubedrill.cluster.nodes.docker.docker_client import Docker; "
     measure += "print(json.dumps(Docker().volume_sizes()))"
-    sizes = json.loads(engine.run(sys.executable, "-c", measure).stdout)
+    sizes = json.loads(docker.run(sys.executable, "-c", measure).stdout)
     assert sizes[current_store] > 100
 
 
-def _list_node_images(engine: SecondEngine) -> list[str]:
-    images = engine.client("images", "--format={{.Repository}}:{{.Tag}}").split()
+def _list_node_images(docker: SecondDocker) -> list[str]:
+    images = docker.client("images", "--format={{.Repository}}:{{.Tag}}").split()
     return [image for image in images if "kubedrill/node:" in image]
 
 
-def _list_stores(engine: SecondEngine) -> list[str]:
-    return engine.client("volume", "ls", "--quiet", f"--filter=label={store.LABEL}").split()
+def _list_stores(docker: SecondDocker) -> list[str]:
+    return docker.client("volume", "ls", "--quiet", f"--filter=label={store.LABEL}").split()

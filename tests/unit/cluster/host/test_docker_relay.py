@@ -1,4 +1,4 @@
-"""A local socket that leads to an engine on another computer."""
+"""A local socket that leads to a Docker daemon on another host."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from kubedrill.system import shell
 from kubedrill.system.errors import DaemonUnavailable
 
 
-class Engine(http.server.BaseHTTPRequestHandler):
+class FakeDaemon(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.send_response(200)
         self.end_headers()
@@ -28,15 +28,15 @@ class Engine(http.server.BaseHTTPRequestHandler):
 
 
 @pytest.fixture
-def engine() -> Iterator[http.server.ThreadingHTTPServer]:
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Engine) as server:
+def daemon() -> Iterator[http.server.ThreadingHTTPServer]:
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), FakeDaemon) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server
         server.shutdown()
 
 
-def test_tcp(engine: http.server.ThreadingHTTPServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{engine.server_port}")
+def test_tcp(daemon: http.server.ThreadingHTTPServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{daemon.server_port}")
     assert docker_socket.docker_responds()
     assert docker_socket.local_socket() == docker_socket.local_socket(), "one socket for all calls"
     assert docker_socket.local_socket().stat().st_uid == os.getuid()
@@ -44,7 +44,7 @@ def test_tcp(engine: http.server.ThreadingHTTPServer, monkeypatch: pytest.Monkey
 
 @pytest.fixture
 def certificates(tmp_path: Path) -> Path:
-    """Return a folder with one certificate for the engine and its clients."""
+    """Return a folder with one certificate for Docker and its clients."""
     made = [
         "openssl",
         "req",
@@ -73,10 +73,10 @@ def of_server(certificates: Path) -> ssl.SSLContext:
 
 
 def test_tls(
-    engine: http.server.ThreadingHTTPServer, certificates: Path, monkeypatch: pytest.MonkeyPatch
+    daemon: http.server.ThreadingHTTPServer, certificates: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine.socket = of_server(certificates).wrap_socket(engine.socket, server_side=True)
-    monkeypatch.setenv("DOCKER_HOST", f"tcp://localhost:{engine.server_port}")
+    daemon.socket = of_server(certificates).wrap_socket(daemon.socket, server_side=True)
+    monkeypatch.setenv("DOCKER_HOST", f"tcp://localhost:{daemon.server_port}")
     monkeypatch.setenv("DOCKER_TLS_VERIFY", "1")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(certificates))
     assert docker_socket.docker_responds()
@@ -121,8 +121,8 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(
             sender.join()
 
 
-def test_an_engine_that_is_gone_ends_the_connection() -> None:
-    """One whose computer was switched off closes nothing."""
+def test_a_docker_that_is_gone_ends_the_connection() -> None:
+    """One whose host was switched off closes nothing."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
         opened = relay.connect_to(listening.getsockname(), None)
         with opened:

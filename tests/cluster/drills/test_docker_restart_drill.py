@@ -1,4 +1,4 @@
-"""Docker's engine itself stopped and started under a cluster, where it is kubedrill's to stop.
+"""Docker itself stopped and started under a cluster, where it is kubedrill's to stop.
 
 Nothing else may run in it then. The clusters of other modules are up for those alone, and whatever
 else runs here, for example a cluster that somebody works with, is a reason to skip.
@@ -34,7 +34,7 @@ def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     assert run.faults[-1].name == "Docker off"
 
 
-def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
+def test_a_node_that_docker_does_not_start_again_is_noticed_and_started(
     lab: Cluster, place: Platform, console: Console
 ) -> None:
     plane = lab.node("control-plane-1").name
@@ -45,7 +45,7 @@ def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
         )
     finally:
         place.docker.act("update_container", plane, restart_policy={"Name": "unless-stopped"})
-    # Both restarts before were well: those do not depend on the engine.
+    # Both restarts before were well: those do not depend on Docker.
     returns = [one for one in run.requirements if "the API is back within" in one.text]
     assert [one.ok or one.undecided == "busy" for one in returns] == [True, True]
     assert (run.faults[-1].name, run.faults[-1].healed is not None) == ("Docker off", True)

@@ -35,24 +35,24 @@ def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock
         return Result(0, "", ""), tar.getvalue()
 
     monkeypatch.setattr(daemon_host, "is_remote", lambda _: True)
-    engine = Mock(spec=Docker, run_once=run_once, info=dict)
-    engine.images.return_value = [{"RepoTags": ["kubedrill/node:1"]}]
-    return engine, mounted
+    docker = Mock(spec=Docker, run_once=run_once, info=dict)
+    docker.images.return_value = [{"RepoTags": ["kubedrill/node:1"]}]
+    return docker, mounted
 
 
 @pytest.mark.parametrize("shared", [{"/dev", "/lib/modules"}, {"/dev"}])
 def test_it_needs_no_more_of_lib_than_the_modules(
     shared: set[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine, mounted = docker_with(shared, monkeypatch)
-    daemon_host.inspect_host(engine)
+    docker, mounted = docker_with(shared, monkeypatch)
+    daemon_host.inspect_host(docker)
     assert set(mounted) == shared
 
 
 def test_docker_desktop_gets_only_the_mount_that_kind_has(monkeypatch: pytest.MonkeyPatch) -> None:
-    engine, mounted = docker_with({"/lib/modules"}, monkeypatch)
-    engine.info = lambda: {"OperatingSystem": "Docker Desktop"}
-    assert not daemon_host.inspect_host(engine).has("/dev/mapper")
+    docker, mounted = docker_with({"/lib/modules"}, monkeypatch)
+    docker.info = lambda: {"OperatingSystem": "Docker Desktop"}
+    assert not daemon_host.inspect_host(docker).has("/dev/mapper")
     assert mounted == ["/lib/modules"]
 
 

@@ -1,11 +1,11 @@
-"""A computer that sleeps and whose wall clock is set when a test says so, and a process on it."""
+"""A host that sleeps and whose wall clock is set when a test says so, and a process on it."""
 
 from __future__ import annotations
 
 from kubedrill.cluster.host.clock import ClockReading
 
 
-class Computer:
+class SleepingHost:
     """Clocks that only a test moves."""
 
     def __init__(self) -> None:
@@ -27,12 +27,12 @@ class Computer:
 class Process:
     """A process that reads the wall clock once, as the probe in a pod does."""
 
-    def __init__(self, computer: Computer) -> None:
-        self.computer, self.began, self.awake = computer, computer.wall, computer.awake
+    def __init__(self, host: SleepingHost) -> None:
+        self.host, self.began, self.awake = host, host.wall, host.awake
         self.lines: list[tuple[float, float]] = []
 
     def write(self) -> float:
         """Write a line, and return its time."""
-        told = self.began + self.computer.awake - self.awake
-        self.lines.append((self.computer.wall + 0.002, told))
-        return told
+        reading = self.began + self.host.awake - self.awake
+        self.lines.append((self.host.wall + 0.002, reading))
+        return reading

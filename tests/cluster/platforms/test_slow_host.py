@@ -1,4 +1,4 @@
-"""A computer that is much slower than usual: the components get other settings,
+"""A host that is much slower than usual: the components get other settings,
 which their version must know.
 """
 

@@ -1,4 +1,4 @@
-"""The engine runs in a VM, for the tasks as for a user of a Mac:
+"""Docker runs in a VM, for the tasks as for a user of a Mac:
 containers' addresses are out of reach.
 """
 
@@ -7,9 +7,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-import other_computer
+import other_host
 import pytest
-from other_computer import OtherComputer
+from other_host import OtherHost
 
 from kubedrill.cluster.operate.cluster import Platform
 
@@ -19,15 +19,15 @@ NAME = "test-away"
 
 
 @pytest.fixture
-def mac(tmp_path: Path) -> Iterator[OtherComputer]:
-    with other_computer.made(tmp_path) as made:
+def mac(tmp_path: Path) -> Iterator[OtherHost]:
+    with other_host.made(tmp_path) as made:
         try:
             yield made
         finally:
             made.invoke("down", "--name", NAME, check=False)
 
 
-def test_a_cluster_from_its_first_day_to_its_last(mac: OtherComputer, place: Platform) -> None:
+def test_a_cluster_from_its_first_day_to_its_last(mac: OtherHost, place: Platform) -> None:
     mac.invoke("up", "--name", NAME, "--workers", "1")
     node = next(one for one in place.provider.nodes(NAME) if one.role == "control-plane")
     there = mac.run(
@@ -49,12 +49,12 @@ def test_a_cluster_from_its_first_day_to_its_last(mac: OtherComputer, place: Pla
     assert not [one for one in place.docker.containers() if NAME in one["Names"][0]]
 
 
-def test_what_it_finds_out_about_the_engine(mac: OtherComputer) -> None:
-    said = mac.invoke("doctor", check=False).stdout
-    assert "Docker runs in a VM" in said
-    assert "memory" in said
+def test_what_it_finds_out_about_docker(mac: OtherHost) -> None:
+    output = mac.invoke("doctor", check=False).stdout
+    assert "Docker runs in a VM" in output
+    assert "memory" in output
 
 
 @pytest.mark.slow
-def test_ha_failover(mac: OtherComputer) -> None:
+def test_ha_failover(mac: OtherHost) -> None:
     assert "PASSED: " in mac.invoke("scenario", "ha-failover").stdout

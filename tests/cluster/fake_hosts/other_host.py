@@ -1,9 +1,9 @@
-"""A computer that reaches only the engine's socket and published ports,
+"""A host that reaches only Docker's socket and published ports,
 as a Mac reaches Docker Desktop.
 
 It is a network of its own, with a Python that finds neither /proc nor what only Linux has, and
 without Debian's tools. Its connections to high ports of 127.0.0.1 lead to the same ports of the
-engine's side.
+side where Docker runs.
 """
 
 from __future__ import annotations
@@ -74,8 +74,8 @@ os.stat, os.scandir, os.listdir = hiding(os.stat), hiding(os.scandir), hiding(os
 
 
 @dataclass(frozen=True)
-class OtherComputer:
-    """The computer, with a home folder of its own."""
+class OtherHost:
+    """The host, with a home folder of its own."""
 
     home: Path
 
@@ -89,7 +89,7 @@ class OtherComputer:
             "HOME": str(self.home),
             "PATH": str(self.home / "bin"),
             "PYTHONPATH": str(self.home / "site"),
-            # What the engine's own user has built is found again.
+            # What Docker's own user has built is found again.
             "XDG_CACHE_HOME": os.environ.get("XDG_CACHE_HOME", str(Path.home() / ".cache")),
         }
         inside = [
@@ -105,8 +105,8 @@ class OtherComputer:
 
 
 @contextlib.contextmanager
-def made(folder: Path) -> Iterator[OtherComputer]:
-    """Make the computer, and remove it afterwards."""
+def made(folder: Path) -> Iterator[OtherHost]:
+    """Make the host, and remove it afterwards."""
     (folder / "bin").mkdir()
     (folder / "site").mkdir()
     (folder / "site" / "sitecustomize.py").write_text(_SITE)
@@ -143,14 +143,14 @@ def made(folder: Path) -> Iterator[OtherComputer]:
             ]
         )
         with _forwarded():
-            yield OtherComputer(folder)
+            yield OtherHost(folder)
     finally:
         shell.run(["ip", "netns", "delete", NAME])
 
 
 @contextlib.contextmanager
 def _forwarded() -> Iterator[None]:
-    """Lead connections to high ports in that network to the same ports of this computer."""
+    """Lead connections to high ports in that network to the same ports of this host."""
     arriving: list[socket.socket] = []
 
     def listen() -> None:

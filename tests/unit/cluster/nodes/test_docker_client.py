@@ -1,4 +1,4 @@
-"""What the engine is asked for by containers that run once, and how it tells of failed builds."""
+"""What Docker is asked for by containers that run once, and how it tells of failed builds."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def api() -> FakeApi:
 
 
 @pytest.fixture
-def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
+def docker(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
     for name in ("http_proxy", "https_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
@@ -75,7 +75,7 @@ def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
 
 @pytest.mark.parametrize("linux", [False, True])
 @pytest.mark.parametrize(
-    ("its_proxy", "network", "told"),
+    ("its_proxy", "network", "expected"),
     [
         ("http://192.168.5.2:3128", "bridge", "http://192.168.5.2:3128"),  # colima
         ("http.docker.internal:3128", "bridge", None),  # Docker Desktop
@@ -85,26 +85,26 @@ def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
     ],
 )
 def test_a_vm_does_not_reach_a_proxy_on_this_machine_s_loopback(
-    engine: Docker,
+    docker: Docker,
     api: FakeApi,
     monkeypatch: pytest.MonkeyPatch,
     linux: bool,
     its_proxy: str,
     network: str,
-    told: str,
+    expected: str,
 ) -> None:
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:3128")
     monkeypatch.setattr(isolation.facts, "is_linux", lambda: linux)
     monkeypatch.setattr(
         api, "info", lambda: {"KernelVersion": "6.8.0-of-a-vm", "HttpsProxy": its_proxy}
     )
-    engine.run_once("image", ["true"], host=isolation.ONLINE, labels={})
+    docker.run_once("image", ["true"], host=isolation.ONLINE, labels={})
     assert api.created["host_config"]["network_mode"] == network
-    assert api.created["environment"].get("https_proxy") == told
+    assert api.created["environment"].get("https_proxy") == expected
 
 
 @pytest.mark.parametrize(
-    ("host", "proxy", "network", "told"),
+    ("host", "proxy", "network", "expected"),
     [
         ({}, PROXY, "none", {}),
         (isolation.ONLINE, "", "bridge", {}),
@@ -118,20 +118,20 @@ def test_a_vm_does_not_reach_a_proxy_on_this_machine_s_loopback(
     ],
 )
 def test_containers_with_a_network_get_the_proxy(
-    engine: Docker,
+    docker: Docker,
     api: FakeApi,
     monkeypatch: pytest.MonkeyPatch,
     host: Mapping[str, Any],
     proxy: str,
     network: str,
-    told: Mapping[str, str],
+    expected: Mapping[str, str],
 ) -> None:
     monkeypatch.setenv("HTTPS_PROXY", proxy)
-    result, _ = engine.run_once("image", ["true"], host=host, labels={})
+    result, _ = docker.run_once("image", ["true"], host=host, labels={})
     assert result.status == 0
     assert (api.created["host_config"]["network_mode"], api.created["environment"]) == (
         network,
-        told,
+        expected,
     )
     assert api.created["use_config_proxy"] is (network != "none")
     assert api.created["host_config"]["log_config"]["type"] == "json-file"
@@ -139,9 +139,9 @@ def test_containers_with_a_network_get_the_proxy(
     assert api.waited == [None], "a slow download may take longer than any limit"
 
 
-def test_downloads_work_without_a_default_bridge(engine: Docker, api: FakeApi) -> None:
+def test_downloads_work_without_a_default_bridge(docker: Docker, api: FakeApi) -> None:
     api.there = ["host"]
-    engine.run_once("image", ["true"], host=isolation.ONLINE, labels={})
+    docker.run_once("image", ["true"], host=isolation.ONLINE, labels={})
     assert api.created["host_config"]["network_mode"] == "host"
 
 
@@ -153,8 +153,8 @@ def test_downloads_work_without_a_default_bridge(engine: Docker, api: FakeApi) -
         {"errorDetail": {"code": 1, "message": "no space"}, "error": "no space"},
     ],
 )
-def test_a_failed_build(engine: Docker, api: FakeApi, message: Mapping[str, Any]) -> None:
+def test_a_failed_build(docker: Docker, api: FakeApi, message: Mapping[str, Any]) -> None:
     api.messages = [{"stream": "Step 1"}, message]
     with pytest.raises(BuildFailed) as caught:
-        engine.build_image(b"", "an-image", {})
+        docker.build_image(b"", "an-image", {})
     assert caught.value.evidence == ("Step 1", "no space")

@@ -1,4 +1,4 @@
-"""An engine that answers may still be unusable: its users are mapped,
+"""A Docker daemon that answers may still be unusable: its users are mapped,
 or its ports are published elsewhere.
 """
 
@@ -21,7 +21,7 @@ GATEWAYS = ["172.17.0.1", "172.28.0.1"]
     [
         ({}, GATEWAYS, ["127.0.0.1", "172.17.0.1"], "", ""),
         ({}, GATEWAYS, ["127.0.0.1", "172.28.0.1"], "", ""),
-        # A CI job with the engine's socket.
+        # A CI job with Docker's socket.
         ({}, GATEWAYS, ["127.0.0.1", "172.17.0.5"], "", "network of its own"),
         ({"KernelVersion": platform.release()}, GATEWAYS, ["172.17.0.5"], "", "network of its own"),
         ({}, GATEWAYS, ["172.17.0.5"], "docker", "docker"),  # docker:dind beside the job
@@ -62,14 +62,14 @@ def test_own_addresses() -> None:
         ("ssh://me@far", "far"),
     ],
 )
-def test_the_host_of_the_engine(where: str, host: str) -> None:
+def test_the_host_of_docker(where: str, host: str) -> None:
     assert docker_socket.remote_host({"DOCKER_HOST": where}) == host
 
 
 @pytest.mark.parametrize(
     "info", [{"SecurityOptions": ["name=seccomp", "name=userns"]}, {"OSType": "windows"}]
 )
-def test_an_engine_that_cannot_run_nodes_is_refused(info: dict[str, Any]) -> None:
+def test_a_docker_that_cannot_run_nodes_is_refused(info: dict[str, Any]) -> None:
     with pytest.raises(MissingPrerequisite, match="cannot run nodes") as caught:
         docker_check.require_usable(info, [])
     assert "daemon.json" in caught.value.todo[0]
@@ -84,7 +84,7 @@ DESKTOP = {"OperatingSystem": "Docker Desktop"}
     [
         ({"Name": NAME}, ["172.17.0.1"], "", False, "", DockerLocation()),
         ({"Name": NAME}, ["localhost", "172.17.0.1"], "localhost", False, "", DockerLocation()),
-        # Both have an engine and the same kernel.
+        # Both have a Docker daemon and the same kernel.
         ({"Name": "lima"}, ["172.17.0.1"], "", False, "", VM),
         ({"Name": "lima"}, [], "", False, "", VM),
         ({"KernelVersion": "6.12.5-linuxkit"}, ["172.17.0.1"], "", False, "", VM),
@@ -144,7 +144,7 @@ def test_where_published_ports_are_reached(
         assert wanted[0] in found.why
 
 
-def test_an_engine_that_knows_an_old_name_of_this_computer() -> None:
+def test_a_docker_that_knows_an_old_name_of_this_host() -> None:
     """Laptops get another name with each network."""
     found = docker_check.locate(
         {"Name": "before"},
@@ -157,11 +157,11 @@ def test_an_engine_that_knows_an_old_name_of_this_computer() -> None:
     assert found == DockerLocation()
 
 
-def test_an_engine_without_networks_is_taken_for_this_computers() -> None:
+def test_a_docker_without_networks_is_taken_for_this_hosts() -> None:
     assert docker_check.locate({}, [], host="") == DockerLocation()
 
 
-def test_an_engine_whose_ports_are_out_of_reach_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_docker_whose_ports_are_out_of_reach_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///var/run/docker.sock")
     monkeypatch.setattr(docker_check.facts, "default_route", lambda: None)
     monkeypatch.setattr(docker_check, "_is_in_container", lambda: True)

@@ -52,7 +52,7 @@ _PODMANS_CGROUP = "libpod_parent"
 
 
 @dataclass(frozen=True)
-class SecondEngine:
+class SecondDocker:
     """Running engine, with a user whose home directory is in `directory`.
 
     Args:
@@ -84,12 +84,12 @@ class SecondEngine:
 
 
 @contextlib.contextmanager
-def started(engine: TestedEngine) -> Iterator[SecondEngine]:
+def started(engine: TestedEngine) -> Iterator[SecondDocker]:
     """Start an engine. Remove it with all that it has at the end of the `with` block.
 
     The test needs the mark `root`.
     """
-    debian_13.require_tools(*host_packages.FOR_SECOND_ENGINE)
+    debian_13.require_tools(*host_packages.FOR_SECOND_DOCKER)
     cgroup = f"kubedrill-test-{os.getpid()}"
     debian_13.cache_directory().mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as undo:
@@ -113,7 +113,7 @@ def started(engine: TestedEngine) -> Iterator[SecondEngine]:
         undo.callback(_stop, unshare)
         pid = _await_start(engine, unshare, log)
         undo.callback(_stop, _connect(pid, directory / "network.log"))
-        yield SecondEngine(engine.program, directory, launch, pid)
+        yield SecondDocker(engine.program, directory, launch, pid)
 
 
 def _connect(pid: int, log: Path) -> shell.Daemon:
