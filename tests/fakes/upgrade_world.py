@@ -436,7 +436,7 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
     """Makes worlds: the newest is what the API answers for."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    for module in ("clusters.upgrades.upgrade_kubelet", "providers.nodes"):
+    for module in ("cluster.operate.upgrades.upgrade_kubelet", "cluster.nodes.nodes"):
         monkeypatch.setattr(
             f"kubedrill.{module}.until",
             lambda *args, **named: until(*args, **{**named, "every": 0.005}),

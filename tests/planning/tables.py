@@ -170,6 +170,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_twin.py",
         "test_public_twins.py",
     ),
+    "kubedrill/production/survey/": ("test_twin.py*names_the_lost", "test_twin.py"),
     "kubedrill/cluster/loading/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
     "kubedrill/cluster/config/adapting/": ("test_public_twins.py", _HARDENED.format("unreadable")),
     "kubedrill/cluster/operate/upgrades/": ("test_upgrade_drill.py",),

@@ -2,7 +2,7 @@
 
 Read in the order in which a twin is made:
 
-1. `source/saving.py` reads the source through its API, and writes a directory.
+1. `production/survey/saving.py` reads the source through its API, and writes a directory.
 2. `saved/twin_settings.py` turns that directory into settings, for `loading`.
 3. `running/hand_edits.py` finishes the cluster, at the end of `up`.
 

@@ -177,7 +177,11 @@ def test_a_changed_path_asks_for_its_tests(path: str, changed: list[str]) -> Non
 
 def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> None:
     turns = make_turns(long_pause=20, rehearse=19, addon_drill=14, bench_peer=2, down=11)
-    changed = ["kubedrill/bench/a.py", "kubedrill/addons/a.py", "kubedrill/rehearsal/a.py"]
+    changed = [
+        "kubedrill/bench/a.py",
+        "kubedrill/learn/addons/a.py",
+        "kubedrill/apps/rehearsal/a.py",
+    ]
     run = plan.make_plan(turns, 0, changed)
     assert names(run.turns[3:]) == ["long_pause", "rehearse", "bench_peer"]
     assert names(run.left_out) == ["addon_drill", "down"]

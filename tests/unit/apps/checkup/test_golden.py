@@ -16,7 +16,7 @@ from kubedrill.apps.checkup import rules
 from kubedrill.cli.main import program
 from kubedrill.production.shared.login import Login
 
-SAMPLES = Path(__file__).parents[2] / "data" / "checkup"
+SAMPLES = Path(__file__).parents[3] / "data" / "checkup"
 SOURCES = {"files": ("--filename", "files.yaml"), "cluster": ("--context", "prod")}
 SUFFIXES = {"text": "txt", "json": "json", "sarif": "sarif", "markdown": "md"}
 

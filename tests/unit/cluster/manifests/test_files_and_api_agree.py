@@ -16,7 +16,7 @@ from kubedrill.cluster.manifests import workloads
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
 
 Sample = list[dict[str, Any]]
-DATA = Path(__file__).parents[2] / "data"
+DATA = Path(__file__).parents[3] / "data"
 FILES = [
     "checkup/files.yaml",
     "../../examples/weak.yaml",
