@@ -77,7 +77,7 @@ def test_the_command_hands_the_cluster_to_its_child(
     ("names", "name", "stop_when"),
     [(["upgrade"], "", ""), (["hello"], "lab", ""), (["hello"], "", "api")],
 )
-def test_mistakes_are_told_before_pytest_begins(
+def test_mistakes_are_reported_before_pytest_begins(
     kubeconfig: str, names: list[str], name: str, stop_when: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     FakeChild(monkeypatch)
