@@ -1,1 +1,4 @@
-"""Mask the values of secrets in all text that is shown or stored. Start at `masks`."""
+"""Mask secrets in all text that is shown or stored.
+
+`masks` hides the values that kubedrill holds, and `redaction` recognizes others by their pattern.
+"""

@@ -20,6 +20,7 @@ from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.config.value_types import valid_name
 from kubedrill.cluster.kube.client import ApiUnavailable
 from kubedrill.cluster.loading.spec_loader import load
+from kubedrill.cluster.operate.up import UpResult
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.model import ShrinkBack
 from kubedrill.drill.faults.undo.journal import Journal
@@ -82,14 +83,14 @@ class Machine:
 
     def up(
         self, place: Any, spec: ClusterSpec, console: object, *, merge: bool, **_: object
-    ) -> Cluster:
+    ) -> UpResult:
         assert place.provider is self
         self.ups.append((spec.name, merge))
         if self.cannot:
             raise KubedrillError(self.cannot)
         dry_run.stop_before_change(f"create {spec.control_planes}+{spec.workers}")
         self.specs[valid_name(spec.name)] = spec
-        return Cluster(spec, (), 6443)
+        return UpResult(Cluster(spec, (), 6443))
 
     def down(self, provider: object, name: str, console: object, *, quiet: bool = False) -> bool:
         assert provider is self
