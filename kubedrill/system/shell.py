@@ -20,7 +20,7 @@ from typing import TextIO
 
 from kubedrill.system import endings, live_line, locales, parallel
 from kubedrill.system.errors import CommandFailed, MissingPrerequisite
-from kubedrill.system.redaction import without_logins
+from kubedrill.system.masking.redaction import without_logins
 
 # File descriptors.
 _STANDARD_INPUT = 0

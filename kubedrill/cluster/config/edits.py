@@ -13,7 +13,7 @@ from kubedrill.cluster.config import quantities
 from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.node_settings import Frozen
 from kubedrill.cluster.config.value_types import Truth, as_text
-from kubedrill.system import redaction
+from kubedrill.system.masking import redaction
 
 KUBELET = "kubelet"
 # The key of each component in `extraArgs` of a cluster's configuration.

@@ -21,10 +21,10 @@ from pydantic import (
 
 from kubedrill.cluster.config.node_settings import Frozen
 from kubedrill.cluster.config.value_types import Text, Word
-from kubedrill.system import redaction
 from kubedrill.system.documents import reading
 from kubedrill.system.documents.limits import MANIFESTS
 from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.masking import redaction
 from kubedrill.system.paths import expand_home
 
 # Tags for the two forms of `network`. pydantic includes them in an error's location, from which

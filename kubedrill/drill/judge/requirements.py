@@ -11,7 +11,7 @@ from dataclasses import asdict, replace
 from itertools import combinations
 from typing import Any
 
-from kubedrill.drill.judge import limit_words, limits, outages
+from kubedrill.drill.judge import limits, outages
 from kubedrill.drill.judge.limits import (
     DOWNTIME,
     FAILURES,
@@ -24,6 +24,7 @@ from kubedrill.drill.judge.limits import (
 )
 from kubedrill.drill.judge.load import Excuse
 from kubedrill.drill.judge.measurement import Measurement, from_stored
+from kubedrill.drill.judge.words import limit_words
 from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import (

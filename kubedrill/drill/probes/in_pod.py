@@ -27,7 +27,7 @@ from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.drill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.drill.probes.resources import MEBIBYTES, MILLICORES, build_resources
 from kubedrill.drill.results.run import ProbeInfo, Sample
-from kubedrill.system.redaction import without_url
+from kubedrill.system.masking.redaction import without_url
 
 POD_LOGS_DIRECTORY = "/var/log/pods"
 # The name of the Secret that holds those targets which may contain a token.

@@ -18,10 +18,9 @@ from kubedrill.cluster.manifests.requests import KUBELET_SUCCESS_CODES, Request
 from kubedrill.drill.probes.base import Probe, ProbeResult, classify_unanswered_read
 from kubedrill.drill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
 from kubedrill.drill.results.run import USER_PROBE_PREFIX, ProbeInfo
-from kubedrill.system import redaction
 from kubedrill.system.errors import InvalidSpec, KubedrillError, TimedOut
-from kubedrill.system.masking import masks
-from kubedrill.system.redaction import shorten_url
+from kubedrill.system.masking import masks, redaction
+from kubedrill.system.masking.redaction import shorten_url
 from kubedrill.system.wait import until
 
 _SERVICE = re.compile(

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from kubedrill.drill.judge import limit_words
+from kubedrill.drill.judge.words import limit_words
 from kubedrill.system.masking.masks import SECRETS
 
 # Shown in place of a missing value.

@@ -9,7 +9,7 @@ from kubedrill.learn.inspect import files, parse
 from kubedrill.learn.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.learn.inspect.find import ComponentInstance
 from kubedrill.learn.inspect.model import Check, Component, Flag, Gate, Source
-from kubedrill.system import redaction
+from kubedrill.system.masking import redaction
 
 # A configz page wraps the configuration in one of these keys.
 _WRAPPER_KEYS = (

@@ -12,7 +12,7 @@ from typing import Any
 import yaml
 
 from kubedrill.learn.inspect.model import Flag, Gate
-from kubedrill.system import redaction
+from kubedrill.system.masking import redaction
 
 # Parts of a cgroup's path. The pod's UID has underscores under systemd, and no dashes at all if
 # the pod is static.

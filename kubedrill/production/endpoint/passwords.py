@@ -8,8 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from kubedrill.system import redaction
-from kubedrill.system.masking import secret_values
+from kubedrill.system.masking import redaction, secret_values
 
 _HIDDEN = "***"
 # A shorter secret is hidden only as a whole word, since it may be part of an ordinary one.

@@ -26,8 +26,8 @@ from kubedrill.production.runbook.files import RunbookFiles
 from kubedrill.production.runbook.inventory import UserInventory
 from kubedrill.production.runbook.preparation import HOME
 from kubedrill.production.runbook.runbook import SEE_THE_GUIDE
-from kubedrill.system import redaction
 from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.masking import redaction
 from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.terminal.terminal_text import printable
 

@@ -15,8 +15,8 @@ from dataclasses import dataclass, field, is_dataclass
 from typing import Any, TypeVar, cast
 
 from kubedrill.system.masking import secret_values
+from kubedrill.system.masking.redaction import HIDDEN
 from kubedrill.system.masking.secret_values import encode
-from kubedrill.system.redaction import HIDDEN
 
 _Data = TypeVar("_Data")
 _JSON_STRING = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?')

@@ -17,12 +17,13 @@ from kubedrill.apps.rehearsal.evidence import (
 )
 from kubedrill.apps.rehearsal.judge import dependencies, limits
 from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow, RequestSeries, count_failures
-from kubedrill.drill.judge import limit_words, recoveries
 from kubedrill.drill.judge import limits as judge
+from kubedrill.drill.judge import recoveries
 from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY, RECOVERY_TIME, Doubt, RequestLimit
 from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS, is_within
 from kubedrill.drill.judge.quorum import Explanation
 from kubedrill.drill.judge.recoveries import Period
+from kubedrill.drill.judge.words import limit_words
 from kubedrill.drill.results.run import Gap, Recovery, Requirement, Sample, Window
 
 # The key in `Requirement.rule` that ties a requirement to an event.

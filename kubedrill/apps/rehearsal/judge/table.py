@@ -18,10 +18,10 @@ from kubedrill.apps.rehearsal.evidence import EventFailure, Evidence, PlayedEven
 from kubedrill.apps.rehearsal.judge import causes, containers, crashes, dependencies, limits, timers
 from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow, count_failures
 from kubedrill.apps.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
-from kubedrill.drill.judge import failures, limit_words, outages, recoveries
+from kubedrill.drill.judge import failures, outages, recoveries
 from kubedrill.drill.judge.limits import FAILURES, Doubt
 from kubedrill.drill.judge.requirements import mark_undecided, with_excuse
-from kubedrill.drill.judge.words import cell_sentences
+from kubedrill.drill.judge.words import cell_sentences, limit_words
 from kubedrill.drill.judge.words.cell_sentences import CHECK, COMPLETION_ROW, CONTAINERS, VERIFY_ROW
 from kubedrill.drill.results.run import Cell, CellState, Requirement, Sample
 

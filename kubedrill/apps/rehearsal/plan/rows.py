@@ -17,8 +17,8 @@ from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
-from kubedrill.system import redaction
 from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.masking import redaction
 from kubedrill.system.terminal.console import join_first
 
 

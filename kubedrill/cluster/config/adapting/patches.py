@@ -9,9 +9,9 @@ from typing import Any
 
 import yaml
 
-from kubedrill.system import redaction
 from kubedrill.system.documents import loading
 from kubedrill.system.documents.limits import Allowance, Malformed
+from kubedrill.system.masking import redaction
 
 _WHY_NO_VARIABLES = "variables may hold proxies and credentials"
 _WHY_NO_CONTAINERS = "nodes have no image for a further container"

@@ -13,9 +13,9 @@ from typing import Any
 
 import yaml
 
-from kubedrill.system import redaction
 from kubedrill.system.documents import loading
 from kubedrill.system.documents.limits import Allowance, Malformed
+from kubedrill.system.masking import redaction
 
 # Reasons that the user is shown for a setting that is left out.
 WHY_NO_SERVERS = "it names a server outside the cluster"

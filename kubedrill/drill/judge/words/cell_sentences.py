@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kubedrill.drill.judge import failures
-from kubedrill.drill.judge.limit_words import LIMIT_TEXTS
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
+from kubedrill.drill.judge.words.limit_words import LIMIT_TEXTS
 from kubedrill.drill.judge.words.requirement_sentences import format_seconds, is_lasting
 from kubedrill.drill.results.run import Cell, Run
 

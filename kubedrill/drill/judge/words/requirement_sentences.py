@@ -15,9 +15,9 @@ from kubedrill.drill.judge import outages, quorum, recoveries
 from kubedrill.drill.judge.findings import controllers, flaws, lost_agents
 from kubedrill.drill.judge.findings.lost_settings import SETTINGS_KIND
 from kubedrill.drill.judge.findings.omissions import OMISSION_KIND
-from kubedrill.drill.judge.limit_words import milliseconds
 from kubedrill.drill.judge.limits import RECOVERY_TIME
 from kubedrill.drill.judge.requirements import EXPECTATION
+from kubedrill.drill.judge.words.limit_words import milliseconds
 from kubedrill.drill.results import probe_names
 from kubedrill.drill.results.run import (
     USER_PROBE_PREFIX,

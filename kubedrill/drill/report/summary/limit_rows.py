@@ -6,11 +6,11 @@ from dataclasses import replace
 from textwrap import shorten
 
 from kubedrill.drill.judge import outages
-from kubedrill.drill.judge.limit_words import milliseconds
 from kubedrill.drill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.drill.judge.measurement import Measurement, from_stored
 from kubedrill.drill.judge.requirements import EXPECTATION
 from kubedrill.drill.judge.words import requirement_sentences as words
+from kubedrill.drill.judge.words.limit_words import milliseconds
 from kubedrill.drill.report.summary.model import LimitRow, Mark
 from kubedrill.drill.report.summary.on_purpose import IntendedOutage
 from kubedrill.drill.results.run import (

@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from kubedrill.drill.judge.findings import controllers, failovers
-from kubedrill.drill.judge.limit_words import name_window
 from kubedrill.drill.judge.limits import RECOVERY_TIME
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.words import requirement_sentences as words
+from kubedrill.drill.judge.words.limit_words import name_window
 from kubedrill.drill.report.summary import limit_rows, on_purpose
 from kubedrill.drill.report.summary.model import LimitGroup, LimitRow
 from kubedrill.drill.results.run import USER_PROBE_PREFIX, FaultSpan, ProbeFigures, Requirement, Run

@@ -14,7 +14,7 @@ from pathlib import Path
 from kubedrill.drill.report.summary import stored
 from kubedrill.drill.results.run import Run
 from kubedrill.system.masking.masks import SECRETS
-from kubedrill.system.redaction import OMITTED, shorten_url
+from kubedrill.system.masking.redaction import OMITTED, shorten_url
 from kubedrill.system.terminal import command_line
 from kubedrill.system.terminal.command_line import CommandLine
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kubedrill.drill.probes import manifest
 from kubedrill.drill.run.sampling.monitor import POD
-from kubedrill.system.redaction import OMITTED
+from kubedrill.system.masking.redaction import OMITTED
 
 # The arguments of a probe in a list of processes.
 _PROBE_ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")

@@ -22,7 +22,7 @@ from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.run.measure import duration
 from kubedrill.system import endings
 from kubedrill.system.errors import InvalidSpec
-from kubedrill.system.redaction import shorten_url
+from kubedrill.system.masking.redaction import shorten_url
 
 # Maps the names that users write in a limit to the names of the built-in probes.
 PROBES = {

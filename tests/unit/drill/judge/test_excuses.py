@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kubedrill.drill.judge import failures, limit_words, limits
+from kubedrill.drill.judge import failures, limits
 from kubedrill.drill.judge.failures import CUT_OFF, NOT_SERVING, REFUSED, TIMEOUT, WRONG
 from kubedrill.drill.judge.limits import (
     DOWNTIME,
@@ -22,6 +22,7 @@ from kubedrill.drill.judge.limits import (
 )
 from kubedrill.drill.judge.load import HostLoad, LoadLog
 from kubedrill.drill.judge.measurement import Measurement
+from kubedrill.drill.judge.words import limit_words
 from kubedrill.drill.results.run import Outcome, ProbeInfo, Sample
 
 WEB = ProbeInfo("own-web", "web", 1, "service", "new")

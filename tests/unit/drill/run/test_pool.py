@@ -20,8 +20,8 @@ from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.config.value_types import valid_name
 from kubedrill.cluster.kube.client import ApiUnavailable
 from kubedrill.cluster.loading.spec_loader import load
-from kubedrill.cluster.operate.up import UpResult
 from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.cluster.operate.up import UpResult
 from kubedrill.drill.faults.model import ShrinkBack
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.run import Scenario, discovery, pool, scenario

@@ -23,7 +23,7 @@ from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.production.shared import rights
 from kubedrill.system import paths
 from kubedrill.system.errors import InvalidSpec, KubedrillError
-from kubedrill.system.redaction import shorten_url
+from kubedrill.system.masking.redaction import shorten_url
 from kubedrill.system.shell import Result
 from kubedrill.system.terminal.console import Console
 

@@ -19,7 +19,8 @@ from kubedrill.learn.inspect import as_data, blocks, describe, find, gather, par
 from kubedrill.learn.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.learn.inspect.known import KINDS
 from kubedrill.learn.inspect.model import Component
-from kubedrill.system import redaction, shell
+from kubedrill.system import shell
+from kubedrill.system.masking import redaction
 from kubedrill.system.paths import repository
 from kubedrill.system.terminal import console as printing
 
