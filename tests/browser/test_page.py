@@ -121,8 +121,6 @@ def test_each_lane_each_fault_and_each_event_is_drawn(browser: Chrome, show: Sho
         browser,
         "return [...timeline.querySelectorAll('.annotation-text')].map((item) => item.textContent)",
     )
-    for lane in run.lanes:
-        assert any(text.startswith(name_target(run, lane.name)) for text in drawn), lane.title
     for number, fault in enumerate(run.faults, 1):
         assert any(text.startswith(f"F{number} {fault.name} {fault.target}") for text in drawn)
     shapes = script(browser, "return timeline.querySelectorAll('.shapelayer path').length")
@@ -130,6 +128,13 @@ def test_each_lane_each_fault_and_each_event_is_drawn(browser: Chrome, show: Sho
     script(browser, "others.closest('details').open = true")
     events = "return others.querySelectorAll('.scatterlayer .point').length"
     assert WebDriverWait(browser, 20).until(lambda _: script(browser, events)) == len(run.events)
+    # A probe without a limit is in the second timeline.
+    drawn += script(
+        browser,
+        "return [...others.querySelectorAll('.annotation-text')].map((item) => item.textContent)",
+    )
+    for lane in run.lanes:
+        assert any(text.startswith(name_target(run, lane.name)) for text in drawn), lane.title
     assert script(
         browser, "return timeline.querySelectorAll('.barlayer .point').length"
     ) >= 2 * len(run.lanes)

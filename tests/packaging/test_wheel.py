@@ -166,7 +166,8 @@ class TestWhatToDoNamesIt:
             words = ["-m", "pytest", "-p", "no:cacheprovider", str(shipped / "scenarios")]
             words += ["--drill=hello", "--drill-cluster=nowhere"]
         nothing = {"DOCKER_HOST": f"unix://{tmp_path}/none", "XDG_STATE_HOME": str(tmp_path)}
-        output = run(environment, *words, status=3, program=called, **nothing)
+        status = 3 if called == "python" else 2
+        output = run(environment, *words, status=status, program=called, **nothing)
         assert "no usable cluster" in output
         assert "run: kubedrill setup" in output
         assert "invoke " not in output
@@ -253,7 +254,7 @@ def test_its_versions(environment: Path) -> None:
     "name",
     [
         "py.typed",
-        "report/assets/style.css",
+        "drill/report/assets/style.css",
         "learn/course/lessons.toml",
         "learn/course/prelude.sh",
         "learn/inspect/lib.sh",
@@ -271,7 +272,7 @@ def test_every_file_beside_the_modules_is_in_it(shipped: Path) -> None:
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
     names = shell.run(listing, cwd=ROOT / "kubedrill").stdout.splitlines()
     here = {Path(name) for name in names}
-    assert Path("application/api_server/schemas.json") in here
+    assert Path("cluster/manifests/api_server/schemas.json") in here
     there = {
         file.relative_to(shipped.parent) for file in shipped.parent.rglob("*") if file.is_file()
     }
