@@ -83,14 +83,9 @@ class ClusterSearch:
             f"the seed is {self._seed}; of {several(len(all_steps), 'step')}, "
             f"as many are played as fit into {self._request.search.minutes:g} minutes"
         )
-        try:
-            result = SearchResult(self._seed, len(all_steps), method.explore(all_steps, self))
-        except runner.InterruptedAfterReport as interruption:
-            page = interruption.directory / "index.html"
-            self._console.say(f"the search was interrupted; its last round is in {page}")
-            if interruption.run.verdict == "passed":  # which is no verdict on the whole search
-                raise KeyboardInterrupt from interruption
-            raise
+        result = SearchResult(self._seed, len(all_steps), method.explore(all_steps, self))
+        if result.exploration.is_interrupted:
+            raise runner.InterruptedAfterReport(*self._conclude(result))
         last_round = result.exploration.rounds[-1]
         if last_round.verdict == "failed" and result.exploration.history:
             self._console.say(f"this failure is in {last_round.evidence.directory / 'index.html'}")
@@ -118,7 +113,12 @@ class ClusterSearch:
         return time.monotonic() < self._deadline
 
     def play_round(self, pending: Sequence[SearchStep]) -> PlayedRound[RoundReport]:
-        played = self._play(SearchRound(pending, self.has_time, self._played_count))
+        search_round = SearchRound(pending, self.has_time, self._played_count)
+        try:
+            played = self._play(search_round)
+        except runner.InterruptedAfterReport as interruption:
+            played = _record_round(search_round, interruption.run, interruption.directory)
+            return replace(played, is_interrupted=True)
         self._played_count += len(played.steps)
         return played
 
@@ -138,9 +138,7 @@ class ClusterSearch:
         parts = runner.Parts(Lab, Monitor, _TrendlessCaretaker)
         run, directory = self._run_drill(drill, self.cluster, parts)
         self._console.say(printable(f"{run.verdict}: {sentences.describe_verdict(run)}"))
-        lost = search_round.check.lost if search_round.check else ""
-        report = RoundReport(run, directory, lost)
-        return PlayedRound(run.verdict, search_round.list_until_failure(), report)
+        return _record_round(search_round, run, directory)
 
     def _conclude(self, result: SearchResult) -> tuple[Run, Path]:
         directory = result.deciding.directory
@@ -169,3 +167,9 @@ class ClusterSearch:
                 return f"the drill {file} repeats it"
         file = found_drill.save(directory, self._seed, render_as)
         return f"the drill {file.name} repeats it; copy it from beside the report to scenarios/"
+
+
+def _record_round(search_round: SearchRound, run: Run, directory: Path) -> PlayedRound[RoundReport]:
+    lost = search_round.check.lost if search_round.check else ""
+    report = RoundReport(run, directory, lost)
+    return PlayedRound(run.verdict, search_round.list_until_failure(), report)

@@ -38,11 +38,9 @@ class SearchResult:
 
     @property
     def verdict(self) -> Verdict:
-        return self.deciding.run.verdict if self.exploration.list_steps() else self._without_steps
-
-    @property
-    def _without_steps(self) -> Verdict:
-        return "failed" if self.deciding.run.verdict == "failed" else "inconclusive"
+        verdict = self.deciding.run.verdict
+        is_complete = self.exploration.list_steps() and not self.exploration.is_interrupted
+        return verdict if is_complete or verdict == "failed" else "inconclusive"
 
     @property
     def deciding(self) -> RoundReport:
@@ -67,7 +65,8 @@ class SearchResult:
         if self.verdict == "passed":
             return f"everything came back after {count}, and no write was lost (seed {self.seed})"
         doubted = len(self.exploration.list_steps("inconclusive"))
-        return f"played {count}, {doubted} of them without a verdict (seed {self.seed})"
+        ending = "interrupted after" if self.exploration.is_interrupted else "played"
+        return f"{ending} {count}, {doubted} of them without a verdict (seed {self.seed})"
 
     def _describe_replays(self) -> str:
         if self.shortest:

@@ -73,9 +73,16 @@ def _render_step(step: SearchStep) -> Iterator[str]:
     roles = ", ".join(map(json.dumps, step.role_names))
     yield f"with check.step({roles}) as [{', '.join(variables)}]:"
     for depth, (fault, variable) in enumerate(zip(step.faults, variables, strict=True), 1):
-        yield f"{_INDENT * depth}with lab.fault({_render_call(fault, variable)}):"
+        yield from _render_fault(_render_call(fault, variable), _INDENT * depth)
         if depth == len(variables) or not step.is_simultaneous:
             yield f"{_INDENT * (depth + 1)}lab.hold(check.{fault.length.value})"
+
+
+def _render_fault(call: str, indent: str) -> list[str]:
+    line = f"{indent}with lab.fault({call}):"
+    if len(_INDENT + line) <= _WIDTH:
+        return [line]
+    return [f"{indent}with lab.fault(", f"{indent}{_INDENT}{call}", f"{indent}):"]
 
 
 def _name_victims(step: SearchStep) -> list[str]:

@@ -23,6 +23,7 @@ class PlayedRound[Evidence]:
     verdict: Verdict
     steps: Steps
     evidence: Evidence
+    is_interrupted: bool = False
 
 
 class SearchWorld[Evidence](Protocol):
@@ -50,6 +51,7 @@ class Exploration[Evidence]:
 
     rounds: list[PlayedRound[Evidence]] = field(default_factory=list)
     history: Steps = ()
+    is_interrupted: bool = False
 
     def list_steps(self, *verdicts: Verdict) -> list[SearchStep]:
         """Return the steps of the rounds with these verdicts; without any, of all rounds."""
@@ -60,17 +62,33 @@ class Exploration[Evidence]:
 def explore[Evidence](
     steps: Sequence[SearchStep], world: SearchWorld[Evidence]
 ) -> Exploration[Evidence]:
-    """Play rounds until one fails, the time is up, or no further step is possible."""
+    """Play rounds until one fails, the time is up, or no further step is possible.
+
+    Ctrl-C also ends the search. It raises only if no round has a report yet.
+    """
     exploration: Exploration[Evidence] = Exploration()
-    pending = list(steps)
+    try:
+        _play_rounds(list(steps), world, exploration)
+    except KeyboardInterrupt:
+        if not exploration.rounds:
+            raise
+        exploration.is_interrupted = True
+    return exploration
+
+
+def _play_rounds[Evidence](
+    pending: list[SearchStep], world: SearchWorld[Evidence], exploration: Exploration[Evidence]
+) -> None:
     while True:
         played = world.play_round(pending)
         exploration.rounds.append(played)
         exploration.history += played.steps
+        if played.is_interrupted:
+            raise KeyboardInterrupt
         pending = [step for step in pending if step not in played.steps]
         is_stuck = not played.steps and (played.verdict == "passed" or not exploration.history)
         if played.verdict == "failed" or is_stuck or not pending or not world.has_time():
-            return exploration
+            return
         if played.verdict == "inconclusive":  # the next step must not be blamed for this state
             world.reset()
             exploration.history = ()

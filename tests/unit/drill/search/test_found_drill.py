@@ -67,6 +67,8 @@ def test_it_does_the_same_for_every_step(tmp_path: Path, monkeypatch: pytest.Mon
     assert (drill.name, drill.needs["controlPlanes"], drill.needs["workers"]) == ("found-7", 3, 0)
     imports = [line for line in file.read_text().splitlines() if " import " in line]
     assert [line.split()[1] for line in imports] == ["kubedrill.api"]
+    code = [line for line in file.read_text().splitlines() if line not in imports]
+    assert [line for line in code if len(line) > 100] == []
 
 
 def test_no_file_is_overwritten(tmp_path: Path) -> None:

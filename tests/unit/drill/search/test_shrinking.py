@@ -1,9 +1,10 @@
 """A search finds a planted weakness in a fake world, and shrinks the way there."""
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 import report_demo
@@ -143,6 +144,28 @@ def test_the_stored_report_has_the_verdict_of_the_whole_search(
     run = run_files.load(directory)
     assert compose.summarize(run, stored.read(run, directory)).headline == headline
     assert headline.partition(": ")[2] in (directory / "index.html").read_text()
+
+
+@pytest.mark.parametrize("has_report", [True, False])
+def test_an_interrupted_search_counts_its_steps_and_is_no_pass(
+    tmp_path: Path, has_report: bool
+) -> None:
+    rounds = [save_round(tmp_path / "1", "passed", 10)]
+    if has_report:  # Ctrl-C came while the second round, which had passed, cleaned up
+        rounds.append(replace(save_round(tmp_path / "2", "passed", 3), is_interrupted=True))
+    count = sum(len(played.steps) for played in rounds)
+
+    class InterruptedWorld(WeakWorld):
+        def play_round(self, pending: Sequence[SearchStep]) -> PlayedRound[Any]:
+            if not rounds:
+                assert not has_report, "the search went on after Ctrl-C"
+                raise KeyboardInterrupt
+            return rounds.pop(0)
+
+    exploration = method.explore(draw_order(1), InterruptedWorld(lambda _: "passed"))
+    run = conclusion.save(SearchResult(7, 60, exploration), advice="")
+    assert run.verdict == "inconclusive"
+    assert run.recorded.search.sentence.startswith(f"interrupted after {count} of 60 steps")
 
 
 def test_a_shrunk_failure_is_shown_with_its_last_failed_replay(tmp_path: Path) -> None:
