@@ -26,8 +26,16 @@
       ansible.builtin.meta: end_host
       when: work.stdout == "" and cordon.stdout != "true"
 
+    # CoreDNS has no PodDisruptionBudget, so a drain would evict all its pods on this node at once.
     - name: Drain the node
-      ansible.builtin.command: kubectl drain {{ inventory_hostname }} --ignore-daemonsets --timeout=5m
+      ansible.builtin.shell: |
+        node={{ inventory_hostname }} system="kubectl --namespace kube-system"
+        kubectl cordon $node || exit
+        pods=$($system get pods --selector k8s-app=kube-dns --field-selector spec.nodeName=$node --output=name) || exit
+        for pod in $pods; do
+          $system delete $pod && $system rollout status deployment/coredns --timeout=5m || exit
+        done
+        kubectl drain $node --ignore-daemonsets --timeout=5m
       delegate_to: localhost
       become: false
 
