@@ -7,9 +7,7 @@ from typing import NamedTuple
 
 from kubedrill.cluster.operate import cluster, fault_journals
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.cluster.operate.health import outage
 from kubedrill.cluster.operate.health.status import (
-    ANSWERS,
     ClusterStatus,
     cluster_status,
     without_address,
@@ -69,9 +67,7 @@ def _read_status(named_cluster: Cluster) -> _StatusReport:
 
 
 def _describe_for_json(status: ClusterStatus) -> dict[str, object]:
-    fields = asdict(status)
-    del fields["has_version_advice"], fields["has_api_advice"]
-    return fields
+    return {**asdict(status), "healthy": status.healthy}
 
 
 def _print_status(console: Console, status: ClusterStatus, pending_services: list[str]) -> None:
@@ -104,14 +100,11 @@ def _print_remarks(console: Console, status: ClusterStatus) -> None:
     for claim in status.lost_claims:
         console.line("\n".join(claim.lines()))
     if status.plugin:
-        console.line(
-            f"network plugin: {status.plugin}; {status.plugin_problem or 'all its pods are ready'}"
-        )
-    elif status.plugin_problem:
-        console.line(status.plugin_problem)
+        state = "" if status.plugin_problem else "; all its pods are ready"
+        console.line(f"network plugin: {status.plugin}{state}")
     if status.waits:
         console.line(status.waits)
-    if status.hollow:
+    if status.hollow and not (status.does_api_respond and status.hollow_ready < status.hollow):
         console.line(status.hollow_summary)
 
 
@@ -128,24 +121,10 @@ def _print_nodes(console: Console, status: ClusterStatus) -> None:
 
 
 def _list_next_steps(status: ClusterStatus) -> list[str]:
-    """Return lines on problems that the table of nodes omits, and commands that fix them."""
-    lines = [f"`kubeadm reset` ran on {name}" for name in status.reset]
-    unregistered = []
-    if status.api == ANSWERS:  # the API responds, so a node of unknown state is not registered
-        running = [node for node in status.nodes if node.state == "running"]
-        unregistered = [node.name for node in running if node.kubernetes == "unknown"]
-    lines += [f"{name} has no Node object" for name in unregistered if name not in status.reset]
-    for name in status.without_etcd:
-        lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(status.name, name)}")
-    if status.left_faults:
+    """Return a line for each problem, and then the advice, each once."""
+    # The first line of the output has the state of the API.
+    lines = [problem.what for problem in status.problems if problem.what != status.api]
+    if status.left_faults:  # `heal` comes first, and may repair everything
         return [*lines, *fault_journals.describe_leftover_faults(status.name, status.left_faults)]
-    # An interrupted command, such as an upgrade, must be continued. Do not advise another one.
-    if status.has_version_advice:
-        return lines
-    if status.reset or unregistered:
-        lines.append(f"repair the cluster: kubedrill up{name_flag(status.name)}")
-    elif status.api != ANSWERS and not status.has_api_advice:
-        lines.append(
-            f"if it is not starting just now, repair it: kubedrill up{name_flag(status.name)}"
-        )
-    return lines
+    advice = dict.fromkeys(problem.advice for problem in status.problems if problem.advice)
+    return [*lines, *advice]

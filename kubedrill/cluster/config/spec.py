@@ -80,7 +80,7 @@ class ClusterSpec(Frozen):
     """Configuration of a cluster, as the user asked for it.
 
     The keys of a configuration file are the aliases of the fields, in camel case as in Kubernetes.
-    docs/configuration.md explains them.
+    docs/reference/configuration.md explains them.
     """
 
     name: Annotated[str, AfterValidator(valid_name)] = "lab"
@@ -203,10 +203,13 @@ class ClusterSpec(Frozen):
             return ()
         return tuple(f"etcd-{number + 1}" for number in range(ETCD_MEMBERS))
 
+    def all_keys(self) -> tuple[str, ...]:
+        """Return the keys of all nodes, including those of etcd and the load balancer."""
+        load_balancers = ("load-balancer",) if self.control_planes > 1 else ()
+        return (*load_balancers, *self.etcd_keys(), *self.node_keys())
+
     def count_nodes(self) -> int:
-        """Return the number of nodes, including those of etcd and the load balancer."""
-        load_balancers = 1 if self.control_planes > 1 else 0
-        return len(self.node_keys()) + len(self.etcd_keys()) + load_balancers
+        return len(self.all_keys())
 
     def settings(self, key: str) -> NodeSettings:
         """Return the settings of a node, such as worker-2, with those of its role and zone."""

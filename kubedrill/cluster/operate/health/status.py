@@ -1,15 +1,18 @@
 """Report the state of a cluster: `kubedrill status`."""
 
 import contextlib
-from collections.abc import Callable, Collection, Mapping, Sequence
+import shlex
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube import checks, client, plugins
+from kubedrill.cluster.kube.access.kubeconfig import PREFIX
 from kubedrill.cluster.kube.client import Kube, NodeSnapshot
 from kubedrill.cluster.kube.components import etcd, metallb
 from kubedrill.cluster.kubeadm.kubeadm_config import node_name
+from kubedrill.cluster.kubeadm.node_specs import role_of
 from kubedrill.cluster.kubeadm.repair import reset_nodes
 from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node
 from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE, describe_unfinished_restore
@@ -75,7 +78,7 @@ class NodeStatus:
     """State of one node.
 
     Args:
-        state: the state of the container or VM, such as 'running'.
+        state: the state of the container or VM, such as 'running'; 'missing' if there is none.
         kubernetes: the state of the Node object with the kubelet's version, such as 'Ready
             v1.34.3'. It is 'unknown' if the API lacks the node, and '-' for a load balancer or an
             etcd node.
@@ -92,6 +95,14 @@ class NodeStatus:
 
 
 @dataclass(frozen=True)
+class StatusProblem:
+    """A reason why a cluster is not healthy, and the next step; '' if `what` names it."""
+
+    what: str
+    advice: str = ""
+
+
+@dataclass(frozen=True)
 class ClusterStatus:
     """State of a cluster.
 
@@ -100,7 +111,7 @@ class ClusterStatus:
 
     Args:
         api: ANSWERS, or the reason why the API does not respond.
-        healthy: whether everything runs as the spec says.
+        problems: all that does not run as the spec says.
         hollow: the number of hollow nodes in the spec.
         hollow_ready: the number of hollow nodes that are Ready.
         waits: what the user has yet to install before pods can run; '' if nothing is missing.
@@ -110,15 +121,13 @@ class ClusterStatus:
         without_etcd: the running nodes whose member of etcd does not run.
         plugin: the user's network plugin, with its version.
         plugin_problem: which pods of that plugin are not ready.
-        has_version_advice: whether `kubernetes` says how to continue an interrupted command.
-        has_api_advice: whether `api` names a command that brings the API back.
     """
 
     name: str
     kubernetes: str
     server: str
     api: str
-    healthy: bool
+    problems: tuple[StatusProblem, ...]
     nodes: tuple[NodeStatus, ...]
     hollow: int = 0
     hollow_ready: int = 0
@@ -129,8 +138,10 @@ class ClusterStatus:
     without_etcd: tuple[str, ...] = ()
     plugin: str = ""
     plugin_problem: str = ""
-    has_version_advice: bool = False
-    has_api_advice: bool = False
+
+    @property
+    def healthy(self) -> bool:
+        return not self.problems
 
     @property
     def does_api_respond(self) -> bool:
@@ -138,37 +149,16 @@ class ClusterStatus:
 
     @property
     def hollow_summary(self) -> str:
-        """One line that says how many hollow nodes are Ready, and what to do if some are not."""
         if not self.does_api_respond:
             return f"hollow nodes: {self.hollow}, state unknown"
-        line = f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready"
-        if self.hollow_ready < self.hollow:
-            line += "; to restart kwok, run the same `kubedrill up` again"
-        return line
+        return f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready"
 
     @property
     def summary(self) -> str:
-        """One line about the nodes that are not Ready, or else about the API and hollow nodes."""
-        if self.does_api_respond and not self.healthy and self._list_problems():
-            return ", ".join(self._list_problems())
-        if self.hollow:
-            return f"{self.api_in_words}; {self.hollow_summary}"
+        """One line about the problems, or else about the API."""
+        if self.does_api_respond and self.problems:
+            return ", ".join(problem.what for problem in self.problems)
         return self.api_in_words
-
-    def _list_problems(self) -> list[str]:
-        problems = []
-        for node in self.nodes:
-            if node.state != "running":
-                problems.append(f"{node.name} is {node.state}")
-            elif node.name in self.reset:
-                problems.append(f"{node.name} was reset")
-            elif node.name in self.without_etcd:
-                problems.append(f"etcd does not run on {node.name}")
-            elif node.kubernetes.startswith("NotReady"):
-                problems.append(f"{node.name} is NotReady")
-            elif node.kubernetes == "unknown":
-                problems.append(f"{node.name} has not joined")
-        return [*problems, self.plugin_problem] if self.plugin_problem else problems
 
     @property
     def api_in_words(self) -> str:
@@ -213,16 +203,10 @@ def cluster_status(
     with parallel.ThreadPool() as pool:
         # The nodes are checked in the background while this thread reads the API.
         checks = pool.start_each(check_node, nodes_to_check)
-        status = _build_status(cluster, states, _read_api(cluster, states, also))
-        problems = NodeProblems.from_results(nodes_to_check, parallel.results(checks))
-    has_node_problems = bool(problems.reset or problems.without_etcd)
-    return replace(
-        status,
-        healthy=status.healthy and not has_node_problems,
-        left_faults=fault_journals.find_leftover_faults(cluster.spec.name),
-        reset=problems.reset,
-        without_etcd=problems.without_etcd,
-    )
+        report = _read_api(cluster, states, also)
+        found = NodeProblems.from_results(nodes_to_check, parallel.results(checks))
+    status = _build_status(cluster, states, report, found)
+    return replace(status, problems=tuple(_list_problems(cluster, status, report)))
 
 
 def _list_nodes_to_check(cluster: Cluster, states: Mapping[str, str]) -> list[Node]:
@@ -288,59 +272,96 @@ def _read_api(
     return report
 
 
-def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiReport) -> ClusterStatus:
-    """Return the state of a cluster as far as its provider and its API know it."""
+def _build_status(
+    cluster: Cluster, states: Mapping[str, str], report: _ApiReport, found: NodeProblems
+) -> ClusterStatus:
+    """Return the state of a cluster, still without its problems."""
     spec = cluster.spec
-    does_api_respond = report.state == ANSWERS
-    nodes = tuple(
+    nodes = [
         _build_node_status(spec, node, states[node.name], report.nodes.get(node.name))
         for node in cluster.nodes
-    )
-    plugin_advice = "" if report.plugin else plugin_missing(spec, report.nodes.values())
+    ]
+    for key in spec.all_keys():
+        name = node_name(spec, key)
+        if name not in states:
+            kubernetes = _describe_node_object(role_of(key), report.nodes.get(name))
+            nodes.append(NodeStatus(name, role_of(key), "missing", "-", kubernetes))
     is_plugin_ready, plugin_state = checks.plugin_ready(report.plugin)
-    if does_api_respond and not report.plugin and isinstance(spec.network, NetworkPlugin):
+    if report.state == ANSWERS and not report.plugin and isinstance(spec.network, NetworkPlugin):
         is_plugin_ready = False
         plugin_state = "the network plugin is missing"
-    is_healthy = (
-        does_api_respond
-        and not cluster.unfinished
-        and _are_nodes_healthy(spec, nodes, report, may_be_not_ready=bool(plugin_advice))
-        and is_plugin_ready
-    )
     return ClusterStatus(
         name=spec.name,
         kubernetes=_describe_version(cluster),
         server=cluster.server,
         api=report.state,
-        healthy=is_healthy,
-        nodes=nodes,
+        problems=(),
+        nodes=tuple(nodes),
         hollow=spec.hollow,
         hollow_ready=report.hollow_ready,
-        waits=plugin_advice,
+        waits="" if report.plugin else plugin_missing(spec, report.nodes.values()),
         lost_claims=report.lost_claims,
+        left_faults=fault_journals.find_leftover_faults(spec.name),
+        reset=found.reset,
+        without_etcd=found.without_etcd,
         plugin=str(report.plugin or ""),
         plugin_problem="" if is_plugin_ready else plugin_state,
-        has_version_advice=any(task != "restore" for task in cluster.unfinished),
-        has_api_advice=report.has_advice,
     )
 
 
-def _are_nodes_healthy(
-    spec: ClusterSpec, nodes: Collection[NodeStatus], report: _ApiReport, *, may_be_not_ready: bool
-) -> bool:
-    """Return whether all nodes of a spec exist, are running, have joined, and are Ready.
+def _list_problems(
+    cluster: Cluster, status: ClusterStatus, report: _ApiReport
+) -> Iterator[StatusProblem]:
+    name = status.name
+    if cluster.unfinished:  # it explains all else, and no other command may come between
+        for task, subject in cluster.unfinished.items():
+            command = resume_command(name, task, subject)
+            yield StatusProblem(f"`{task}` has not finished", f"continue it: {command}")
+        return
+    if report.has_advice:  # the cause of the API's outage comes first, and has its command
+        yield StatusProblem(status.api)
+        return
+    repair = f"repair the cluster: kubedrill {_choose_repair(status.nodes)}{name_flag(name)}"
+    for node in status.nodes:
+        if node.name in status.without_etcd:
+            advice = outage.suggest_etcd_log(name, node.name)
+            yield StatusProblem(f"etcd does not run on {node.name}", advice)
+        elif what := _describe_node_problem(node, status, report.nodes.get(node.name)):
+            yield StatusProblem(what, repair)
+    if not status.does_api_respond:
+        yield StatusProblem(status.api, repair)
+        return
+    for stranger in sorted(report.nodes.keys() - {node.name for node in status.nodes}):
+        kubectl = f"kubectl --context {PREFIX}{name}"
+        advice = f"if that node is gone for good: {kubectl} delete node {shlex.quote(stranger)}"
+        yield StatusProblem(f"kubedrill has not created the node {stranger}", advice)
+    if status.hollow_ready < status.hollow:
+        yield StatusProblem(status.hollow_summary, repair)
+    if status.plugin_problem:
+        yield StatusProblem(status.plugin_problem, repair)
 
-    Args:
-        may_be_not_ready: the user has yet to install a network plugin, so NotReady is expected.
-    """
-    are_ready = all(report.nodes[node.name].ready for node in nodes if node.name in report.nodes)
-    return (
-        len(nodes) == spec.count_nodes()
-        and all(node.state == "running" for node in nodes)
-        and (are_ready or may_be_not_ready)
-        and len(report.nodes) == len(spec.node_keys())
-        and report.hollow_ready >= spec.hollow
-    )
+
+def _choose_repair(nodes: Collection[NodeStatus]) -> str:
+    """Return the command that brings all nodes back. `start` refuses a cluster that lacks one."""
+    states = {node.state for node in nodes} - {"running"}
+    if states == {"stopped"}:
+        return "start"
+    return "resume" if states == {"paused"} else "up"
+
+
+def _describe_node_problem(
+    node: NodeStatus, status: ClusterStatus, snapshot: NodeSnapshot | None
+) -> str:
+    if node.state != "running":
+        return f"{node.name} is {node.state}"
+    if node.name in status.reset:
+        return f"`kubeadm reset` ran on {node.name}"
+    if node.role not in KUBERNETES_ROLES or not status.does_api_respond:
+        return ""
+    if snapshot is None:
+        return f"{node.name} has no Node object"
+    # Until the user has installed a network plugin, NotReady is expected.
+    return "" if snapshot.ready or status.waits else f"{node.name} is NotReady"
 
 
 def _build_node_status(

@@ -105,7 +105,7 @@ def test_all_are_ready(world: World) -> None:
     found = world.status()
     assert found.healthy
     assert (found.hollow_ready, found.hollow) == (1000, 1000)
-    assert found.summary == "responds; hollow nodes: 1000 of 1000 are Ready"
+    assert found.hollow_summary == "hollow nodes: 1000 of 1000 are Ready"
     assert world.asked == ["nodes", "hollow"], "one request for all of them"
 
 
@@ -115,10 +115,8 @@ def test_some_are_not_as_where_kwok_is_dead(world: World, silent: int) -> None:
     found = world.status()
     assert not found.healthy
     assert found.hollow_ready == 1000 - silent
-    assert (
-        f"{1000 - silent} of 1000 are Ready; to restart kwok, run the same `kubedrill up` again"
-        in found.summary
-    )
+    what = f"hollow nodes: {1000 - silent} of 1000 are Ready"
+    assert found.problems == (status.StatusProblem(what, "repair the cluster: kubedrill up"),)
 
 
 def test_one_that_is_gone_is_not_ready(world: World) -> None:
@@ -153,6 +151,31 @@ def test_a_cordoned_node_is_named_with_the_way_back(
     )
 
 
+def test_a_node_that_is_gone_has_a_row_and_a_repair(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    world = world_of(monkeypatch, 0, etcd="external")
+    for number in (2, 3):
+        node = NodeSpec(f"lab-etcd-{number}", "etcd", f"172.28.0.2{number}", "an image")
+        world.provider.create_node("lab", node)
+    assert status_command.status(Console(), "lab", as_json=False) == 1
+    *table, problem, advice = capsys.readouterr().out.splitlines()
+    assert table[-1].split()[:3] == ["lab-etcd-1", "etcd", "missing"]
+    assert (problem, advice) == ("lab-etcd-1 is missing", "repair the cluster: kubedrill up")
+
+    world.provider.create_node("lab", NodeSpec("lab-etcd-1", "etcd", "172.28.0.21", "an image"))
+    world.provider.node("lab-etcd-1").stop()
+    stopped = status.StatusProblem("lab-etcd-1 is stopped", "repair the cluster: kubedrill start")
+    assert world.status().problems[0] == stopped
+
+
+def test_a_node_object_of_another_machine_is_named() -> None:
+    world = World(0)
+    world.nodes = lambda: (world.node, replace(world.node, name="laptop"))
+    (problem,) = world.status().problems
+    assert problem.what == "kubedrill has not created the node laptop"
+
+
 def test_printed(world: World, capsys: Capture) -> None:
     assert status_command.status(Console(), "lab", as_json=False) == 0
     assert "hollow nodes: 1000 of 1000 are Ready\n" in capsys.readouterr().out
@@ -164,12 +187,8 @@ def test_printed(world: World, capsys: Capture) -> None:
 
 def test_hollow_nodes_that_nobody_was_asked_for_are_not_reported_as_away() -> None:
     """kwok need not be dead where the API is: what the API does says what to do."""
-    away = status.ClusterStatus("lab", "v1.37.2", "https://x", "lab is stopped", False, (), 100)
-    assert away.hollow_summary == "hollow nodes: 100, state unknown"
-    answers = status.ClusterStatus("lab", "v1.37.2", "https://x", status.ANSWERS, False, (), 100, 3)
-    assert (
-        "3 of 100 are Ready; to restart kwok, run the same `kubedrill up`" in answers.hollow_summary
-    )
+    stopped = status.ClusterStatus("lab", "v1.37.2", "https://x", "lab is stopped", (), (), 100)
+    assert stopped.hollow_summary == "hollow nodes: 100, state unknown"
 
 
 def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
@@ -215,15 +234,14 @@ def test_a_stopped_cluster_gets_one_advice(world: World, capsys: Capture) -> Non
     assert "(run: kubedrill start)" in printed
     assert "repair" not in printed
     status_command.status(Console(), "lab", as_json=True)
-    assert "advice" not in capsys.readouterr().out
+    ((problem,),) = [cluster["problems"] for cluster in json.loads(capsys.readouterr().out)]
+    assert problem == {"what": "stopped (run: kubedrill start)", "advice": ""}
 
 
-def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> None:
-    seen = status.ClusterStatus(
-        "shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ()
-    )
-    status_command._print_status(Console(), seen, [])
-    assert capsys.readouterr().out.endswith("repair it: kubedrill up --name shop\n")
+def test_an_api_that_refuses_gets_advice(world: World, capsys: Capture) -> None:
+    world.answers = False
+    assert status_command.status(Console(), "lab", as_json=False) == 1
+    assert "\nrepair the cluster: kubedrill up\n" in capsys.readouterr().out
 
 
 def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are() -> None:
