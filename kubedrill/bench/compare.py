@@ -73,23 +73,22 @@ class FigureComparison:
     taken: str
 
 
-def save(bench: Bench, file: Path) -> None:
-    """Write figures to a JSON file.
-
-    The file keeps its old content until the new content is complete.
-    """
+def describe_for_json(bench: Bench) -> dict[str, Any]:
     figures = [
         {**asdict(figure), "median": figure.median, "low": figure.low, "high": figure.high}
         for figure in bench.figures
     ]
-    content = {
+    return {
         "schema": SCHEMA,
         "machine": dict(bench.machine),
         "figures": figures,
         "missing": list(bench.missing),
     }
+
+
+def save(bench: Bench, file: Path) -> None:
     try:
-        paths.write_atomically(file, json.dumps(content, indent=1) + "\n")
+        paths.write_atomically(file, json.dumps(describe_for_json(bench), indent=1) + "\n")
     except OSError as error:
         raise build_unwritable_error(file, str(error)) from error
 
@@ -98,7 +97,7 @@ def build_unwritable_error(file: Path, why: str) -> KubedrillError:
     return KubedrillError(
         f"figures cannot be written to {file}",
         evidence=[why],
-        todo=["choose a file in one of your own directories: kubedrill bench --json FILE"],
+        todo=["choose a file in one of your own directories: kubedrill bench --out FILE"],
     )
 
 
@@ -117,11 +116,11 @@ def load(file: Path) -> Bench:
         return Bench(machine, figures, missing)
     except (OSError, *formats.DAMAGE) as error:
         raise KubedrillError(
-            f"{file} holds no figures of `kubedrill bench --json`",
+            f"{file} holds no figures of `kubedrill bench --out`",
             evidence=[f"{type(error).__name__}: {error}"],
             todo=[
                 "measure again, with the old revision: "
-                f"kubedrill bench --json {shlex.quote(str(file))}"
+                f"kubedrill bench --out {shlex.quote(str(file))}"
             ],
         ) from error
 

@@ -10,6 +10,7 @@ import shlex
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 from invoke.collection import Collection
 from invoke.exceptions import ParseError
@@ -42,11 +43,13 @@ class RewrittenLine:
         words: the commands with their flags: `shell worker-1` gives `shell --node worker-1`.
         switches: the names of Invoke's own flags that stood among these words.
         help_topic: the command whose help the line asks for. There are no `words` then.
+        help_drills: the drills whose help it asks for instead.
     """
 
     words: list[str] = field(default_factory=list)
     switches: set[str] = field(default_factory=set)
     help_topic: str = ""
+    help_drills: Sequence[str] = ()
 
 
 def rewrite(typed: Sequence[str], tasks: Collection) -> RewrittenLine:
@@ -68,7 +71,9 @@ def rewrite(typed: Sequence[str], tasks: Collection) -> RewrittenLine:
                 raise
             line.switches.add("help")
         if "help" in line.switches:
-            return RewrittenLine(help_topic=name)
+            drills = [value for flag, value in pairwise(line.words) if flag == "--drill"]
+            is_about_drills = tasks[name].word == "drill"
+            return RewrittenLine(help_topic=name, help_drills=drills if is_about_drills else ())
     return line
 
 
@@ -140,8 +145,7 @@ class _CommandReader:
             self._read_value(flag, rest)
             return
         # kubectl's way to ask for JSON.
-        has_json_switch = "--json" in flags and not flags["--json"].takes_value
-        if flag in ("-o", "--output") and has_json_switch and self._take_value(rest) == "json":
+        if flag in ("-o", "--output") and "--json" in flags and self._take_value(rest) == "json":
             self._line.words.append("--json")
             return
 

@@ -10,8 +10,19 @@ from typing import Any, NamedTuple
 READS_ONLY = "only read"
 # Sections in the help of `scenario` whose flags a file of `matrix --config` may not have.
 CLUSTER_SECTION = "Which cluster"
-OTHER_CLUSTER_SECTION = "A cluster that kubedrill did not create"
 SERIES_SECTION = "Repeated runs"
+# The section with the flags of `cluster_flags.FLAGS`.
+NEW_CLUSTER_SECTION = "A new cluster"
+
+
+class DrillSection(enum.StrEnum):
+    """A section with flags that only some drills have. Only the help of these drills shows it."""
+
+    RUNBOOK = "Your runbook"
+    SEARCH = "The search"
+    FAULT = "Faults"
+    ENDPOINT = "Your load balancer"
+    OTHER_CLUSTER = "A cluster that kubedrill did not create"
 
 
 class HelpGroup(enum.Enum):

@@ -16,7 +16,8 @@ EVENT_NAMES = (
 # The drills that a newcomer should run, in this order.
 DRILLS_FOR_NEWCOMERS = ("drain", "node-failure", "ha-failover", "selfhosting")
 # Maps each theme to its drills, and each drill to the seconds that one passed run took.
-# docs/drills.md says how the times were measured, and a test checks that its tables agree.
+# The runs were on an idle machine with 2 cores, and leave out the creation of the cluster. Those in
+# VMs were emulated. The seconds of `explore` are its default of --minutes.
 DRILL_SECONDS_BY_THEME: Mapping[str, Mapping[str, int]] = {
     "Workers and their pods": {
         "hello": 24,

@@ -13,7 +13,7 @@ from invoke.parser.argument import Argument
 from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
-from kubedrill.cli.declaration import HelpGroup
+from kubedrill.cli.declaration import DrillSection, HelpGroup
 from kubedrill.cli.task import CommandTask
 from kubedrill.drill.results import outcomes
 from kubedrill.system.terminal.hints import CLUSTER_VARIABLE
@@ -94,17 +94,33 @@ def find_placeholder(task: CommandTask, argument: Argument) -> str:
 
 def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     """Return the help of a command: usage, description, arguments, flags and examples."""
-    width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
     description, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
     lines = [f"Usage: {describe_usage(name, task, arguments)}", ""]
     if task.declaration.gives_verdict:
         description += f"\n\n{_describe_exit_statuses()}"
-    for paragraph in description.split("\n\n"):
-        lines += [*_wrap(paragraph, width), ""]
-    lines += _format_arguments(task, arguments, width)
+    lines += format_paragraphs(description.split("\n\n"))
+    sections = _arrange_arguments(task, arguments)
+    lines += _format_rows({key: rows for key, rows in sections.items() if key not in DrillSection})
     lines.append("Examples:")
     lines += [f"  {line.strip()}" for line in examples.splitlines()]
     return "\n".join(lines) + "\n"
+
+
+def format_paragraphs(paragraphs: Sequence[str]) -> list[str]:
+    lines = []
+    for paragraph in paragraphs:
+        lines += [*_wrap(paragraph, _measure_width()), ""]
+    return lines
+
+
+def format_sections(task: CommandTask, titles: Sequence[str]) -> list[str]:
+    """Return the lines of these sections of a command's flags."""
+    sections = _arrange_arguments(task, task.get_arguments())
+    return _format_rows({title: sections[title] for title in titles})
+
+
+def _measure_width() -> int:
+    return min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
 
 
 def _describe_exit_statuses() -> str:
@@ -113,8 +129,8 @@ def _describe_exit_statuses() -> str:
     return f"Exit status: {', '.join(statuses)}."
 
 
-def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: int) -> list[str]:
-    """Return the sections that explain the arguments and flags of a command, in two columns."""
+def _arrange_arguments(task: CommandTask, arguments: Sequence[Argument]) -> dict[str, list[_Row]]:
+    """Return the rows for the arguments and flags of a command, under their headings."""
     positional_rows = []
     flag_rows = {}
     for argument in arguments:
@@ -124,11 +140,16 @@ def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: i
             positional_rows.append((word, f"{explanation} (also: {_long_flag(argument)})"))
         else:
             flag_rows[str(argument.name)] = (_label_flag(task, argument), explanation)
+    return {"Arguments": positional_rows, **_arrange_flags(task, flag_rows)}
 
+
+def _format_rows(sections: Mapping[str, Sequence[_Row]]) -> list[str]:
+    """Return sections in two columns."""
     # The explanations begin after the longest label that is not on a line of its own.
-    labels = [label for label, _ in [*positional_rows, *flag_rows.values(), _DRY_ROW]]
-    column = _LABEL_PADDING + max(len(label) for label in labels if len(label) < _LONG_LABEL_LENGTH)
-    sections = {"Arguments": positional_rows, **_arrange_flags(task, flag_rows)}
+    lengths = [len(label) for rows in sections.values() for label, _ in rows]
+    short_lengths = [length for length in lengths if length < _LONG_LABEL_LENGTH]
+    column = _LABEL_PADDING + max(short_lengths, default=0)
+    width = _measure_width()
     lines = []
     for title, rows in sections.items():
         if not rows:

@@ -52,6 +52,12 @@ def _parse_and_check(self: Program) -> None:
 
     for name in line.switches:
         self.args[name].value = True
+    if line.help_drills:
+        from kubedrill.cli import drill_help
+
+        print_help = handle_errors(drill_help.print_help, gives_verdict=True)
+        print_help(self.collection[line.help_topic], line.help_drills)
+        raise Exit
     if line.help_topic:
         self.args.help.value = line.help_topic
     if self.tasks:

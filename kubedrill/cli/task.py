@@ -18,6 +18,7 @@ from kubedrill.cli.declaration import (
     InvalidDeclaration,
 )
 from kubedrill.cli.exit_status import handle_errors
+from kubedrill.cluster.config import cluster_flags
 from kubedrill.system.terminal import command_line
 
 if TYPE_CHECKING:
@@ -29,6 +30,10 @@ UNNAMED = "(default)"
 NAME_HELP = "which cluster (default: $KUBEDRILL_NAME, else 'lab' if it exists, else the only one)"
 # For commands that delete data, which never fall back to the only cluster.
 STRICT_NAME_HELP = "which cluster (default: $KUBEDRILL_NAME, else lab)"
+CONFIG_HELP = (
+    "YAML file with these and more settings, one of kubeadm, kind, k3d or minikube, or a saved twin"
+)
+JSON_HELP = "print the result as JSON"
 VERBOSE_HELP = "also print phases, every requirement, and all figures"
 # Help texts for commands that work both on kubedrill's clusters and on any other cluster.
 ANY_CLUSTER_HELP = {
@@ -142,6 +147,7 @@ def task(
     iterable: Sequence[str] = (),
     optional: Sequence[str] = (),
     may_be_empty: Sequence[str] = (),
+    creates_cluster: bool = False,
     name: str | None = None,
 ) -> Callable[[Callable[..., int | None]], CommandTask]:
     """Declare a command. The parameters of its function are its flags, and it returns its status.
@@ -170,14 +176,20 @@ def task(
         optional: flags whose value may be left out.
         may_be_empty: flags for which the manual gives an empty value a meaning. All others refuse
             it, since an unset shell variable must not count as a flag that was left out.
+        creates_cluster: the command also has `cluster_flags.FLAGS`. Its function takes them as
+            `**cluster`.
         name: the command's name, if it differs from the function's.
     """
+    shared = cluster_flags.FLAGS if creates_cluster else {}
+    help = {**help, **{name: flag.help for name, flag in shared.items()}}
+    placeholders = {name: flag.placeholder for name, flag in shared.items() if flag.placeholder}
+    iterable = [*iterable, *(name for name, flag in shared.items() if flag.is_repeatable)]
     declaration = Declaration(
         group=group,
         rank=rank,
         cluster=cluster if isinstance(cluster, ByFlag) else ByFlag(cluster),
         effect=effect if isinstance(effect, ByFlag) else ByFlag(effect),
-        values=values or {},
+        values={**(values or {}), **placeholders},
         command_may_follow=command_may_follow,
         sections=sections or {},
         may_be_empty=may_be_empty,
@@ -185,6 +197,8 @@ def task(
     )
 
     def declare(body: Callable[..., int | None]) -> CommandTask:
+        if creates_cluster:
+            body = _with_cluster_flags(body)
         command = CommandTask(
             handle_errors(body, gives_verdict=gives_verdict),
             declaration=declaration,
@@ -200,6 +214,18 @@ def task(
         return command
 
     return declare
+
+
+def _with_cluster_flags(body: Callable[..., int | None]) -> Callable[..., int | None]:
+    """Show Invoke a parameter for each of the cluster's flags, in place of `**cluster`."""
+    signature = inspect.signature(body)
+    *parameters, _cluster = signature.parameters.values()
+    for name, flag in cluster_flags.FLAGS.items():
+        # Any other default would override the user's configuration file.
+        default = None if flag.placeholder else False
+        parameters.append(inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=default))
+    vars(body)["__signature__"] = signature.replace(parameters=parameters)
+    return body
 
 
 def _find_problems(command: CommandTask) -> Iterator[str]:

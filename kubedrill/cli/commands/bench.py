@@ -3,6 +3,7 @@
 import contextlib
 import os
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from kubedrill.bench import application, compare, images, machine, measure, peer
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, format_percent
 from kubedrill.bench.kind import clusters, image
+from kubedrill.cli import json_output
 from kubedrill.cluster.config import versions
 from kubedrill.cluster.operate import cluster
 from kubedrill.cluster.operate.cluster import Platform
@@ -26,6 +28,7 @@ def bench(
     json_file: str,
     against: Sequence[str],
     beside: str = "",
+    as_json: bool = False,
 ) -> int:
     """Measure figures and print them, or compare two files of figures.
 
@@ -43,11 +46,27 @@ def bench(
     """
     _require_valid_flags(runs, against, beside)
     groups = tuple(peer.choose_groups(only)) if beside else measure.choose_groups(only)
-    saved_benches = [compare.load(Path(file)) for file in against]
-    if len(saved_benches) == 2:
-        old_bench, new_bench = saved_benches
-        _print_comparison(console, old_bench, new_bench)
-        return 0
+    benches = [compare.load(Path(file)) for file in against]
+    status = 0
+    with json_output.reporting(as_json=as_json) as document:
+        if len(benches) < 2:
+            benches.append(_measure(console, groups, runs, json_file, beside))
+            status = 1 if benches[-1].missing else 0
+        document |= compare.describe_for_json(benches[-1])
+        if len(benches) == 2:
+            old, new = benches
+            _print_comparison(console, old, new)
+            document["comparison"] = list(map(asdict, compare.compare(old.figures, new.figures)))
+        else:
+            for line in benches[-1].missing:
+                console.line(f"missing: {line}")
+    return status
+
+
+def _measure(
+    console: Console, groups: Sequence[str], runs: int, json_file: str, beside: str
+) -> Bench:
+    """Measure the groups, and print their figures."""
     output_file = Path(json_file) if json_file else None
     if output_file:
         _require_writable(output_file)
@@ -66,12 +85,7 @@ def bench(
             _measure_beside_kind(platform, console, commands, sheet, groups, runs)
         else:
             _measure_kubedrill(platform, console, commands, sheet, groups, runs)
-    if saved_benches:
-        _print_comparison(console, saved_benches[0], sheet.to_bench())
-    else:
-        for line in sheet.missing:
-            console.line(f"missing: {line}")
-    return 1 if sheet.missing else 0
+    return sheet.to_bench()
 
 
 def _require_valid_flags(runs: int, files: Sequence[str], peer_name: str) -> None:

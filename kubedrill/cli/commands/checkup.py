@@ -141,9 +141,8 @@ def _require_valid_flags(prove: str, form: str, *, delete_data: bool) -> None:
     if delete_data and not prove:
         raise InvalidSpec("--delete-emptydir-data needs --prove")
     if prove and form != "text":
-        raise InvalidSpec(
-            "--prove is a drill, which has a report of its own", todo=["leave out --format"]
-        )
+        todo = ["leave out --format and --json; afterwards, run: kubedrill report --json"]
+        raise InvalidSpec("--prove is a drill, which has a report of its own", todo=todo)
     formats.choose_formatter(form)  # raises for an unknown format
 
 

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from kubedrill.cli import json_output
 from kubedrill.cli.commands.course_pages import print_lines
 from kubedrill.cli.commands.operations import lock_cluster, require_healed
 from kubedrill.cluster.config.spec import ClusterSpec
@@ -31,6 +32,8 @@ from kubedrill.system.errors import InvalidSpec, KubedrillError
 from kubedrill.system.terminal.console import Console
 from kubedrill.system.terminal.hints import name_flag
 from kubedrill.system.wait import CheckResult
+
+type _Results = list[tuple[LabCheck, CheckResult]]
 
 
 def require_at_most_one_mode(*flags: bool) -> None:
@@ -193,20 +196,35 @@ def hint(console: Console, name: str, language: str) -> None:
     study.save_progress(name, replace(progress, hints=hints_used))
 
 
-def check(console: Console, name: str, language: str, *, wait: bool = False) -> int:
+def check(
+    console: Console, name: str, language: str, *, wait: bool = False, as_json: bool = False
+) -> int:
     """Check the learner's repair, or installation after `up --bare`; return the exit status.
 
     Args:
         wait: repeat the checks of a lab for as long as a correct fix may need to take effect.
     """
     language = syllabus.choose_language(language)
+    results: _Results = []
+    with json_output.reporting(as_json=as_json) as document:
+        status = _check(console, name, language, results, wait=wait)
+        document["passed"] = status == EXIT_STATUS[PASSED]
+        document["checks"] = [
+            {"passed": verdict == "PASS", "expected": expected, "seen": seen}
+            for verdict, expected, seen in pages.list_check_rows(results, name, language)
+        ]
+    return status
+
+
+def _check(console: Console, name: str, language: str, results: _Results, *, wait: bool) -> int:
+    """Run and print the checks, add them to `results`, and return the exit status."""
     _require_cluster_or_lab(console, name)
     with lock_cluster(console, name) as (platform, lab_cluster):
         if lab_cluster.installing:
-            return _check_installation(console, platform, lab_cluster, language)
+            return _check_installation(console, platform, lab_cluster, language, results)
         lab, progress = _read_open_lab(name)
         dry_run.stop_before_change()
-        results = _run_checks(lab_cluster, lab, wait=wait)
+        results += _run_checks(lab_cluster, lab, wait=wait)
         print_lines(console, pages.format_checks(results, name, language))
         console.line()
         if not all(has_passed for _, (has_passed, _) in results):
@@ -252,13 +270,14 @@ def _require_cluster_or_lab(console: Console, name: str) -> None:
 
 
 def _check_installation(
-    console: Console, platform: Platform, lab_cluster: Cluster, language: str
+    console: Console, platform: Platform, lab_cluster: Cluster, language: str, results: _Results
 ) -> int:
     """Check a cluster that a learner installs by hand. If it works, adopt it as an ordinary one."""
     require_healed(lab_cluster.spec.name)
     dry_run.stop_before_change()
 
     def print_result(lab_check: LabCheck, result: CheckResult) -> None:
+        results.append((lab_check, result))
         print_lines(
             console, pages.format_checks([(lab_check, result)], lab_cluster.spec.name, language)
         )

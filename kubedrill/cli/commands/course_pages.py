@@ -65,17 +65,29 @@ def course(
     print_lines(console, lines)
 
 
-def list_labs(console: Console, name: str, domain: str | None, language: str) -> None:
-    """Print the labs by domain, or those of one domain."""
+def list_labs(
+    console: Console, name: str, domain: str | None, language: str
+) -> list[dict[str, object]]:
+    """Print the labs by domain, or those of one domain. Return them for JSON."""
     if domain and domain not in curriculum.domains():
         domains = f"domains: {', '.join(curriculum.domains())}"
         todo = ["see all labs: kubedrill course --list"]
         raise InvalidSpec(f"there is no domain '{domain}'", evidence=[domains], todo=todo)
     language = syllabus.choose_language(language)
-    lines = overview.format_labs_page(
-        catalogue.load_labs(), study.load_best_times(), name, language, domain or ""
-    )
-    print_lines(console, lines)
+    labs = study.sort_for_study(catalogue.load_labs())
+    best_times = study.load_best_times()
+    print_lines(console, overview.format_labs_page(labs, best_times, name, language, domain or ""))
+    return [
+        {
+            "name": lab.name,
+            "domain": lab.domain.name,
+            "level": lab.level,
+            "minutes": lab.minutes,
+            "solved": lab.name in best_times,
+        }
+        for lab in labs
+        if domain in (None, lab.domain.name)
+    ]
 
 
 def print_lines(console: Console, lines: Iterable[str]) -> None:

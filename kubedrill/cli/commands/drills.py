@@ -7,13 +7,14 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from kubedrill.cli.drill_runs import document
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.host.cpu import DISTURBED_SHARE
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import changes, formatting, trends
 from kubedrill.drill.report.index import write_index
 from kubedrill.drill.report.publish import share
-from kubedrill.drill.results import history, run_directories
+from kubedrill.drill.results import history, run_directories, run_files
 from kubedrill.drill.results.run import Run
 from kubedrill.system import dry_run, live_line, paths
 from kubedrill.system.errors import NotFound
@@ -33,20 +34,33 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
         index: open the index of all runs instead.
         again: first judge the newest run again, and replace its report.
     """
-    runs = paths.state() / "runs"
-    directory = _find_newest_report(console, runs, drill)
+    directory = _choose_run(console, drill, again=again)
+    if index:
+        dry_run.stop_before_change("write the index of all runs")
+        _open_page(console, write_index(paths.state() / "runs"))
+    else:
+        dry_run.stop_before_change(f"open the report in {directory}")
+        _open_page(console, directory / "index.html")
+
+
+def print_json(console: Console, drill: str, *, again: bool) -> None:
+    """Print the newest run in the document of `scenario --json`."""
+    with document.reporting("report", as_json=True) as ledger:
+        directory = _choose_run(console, drill, again=again)
+        dry_run.stop_before_change(f"print the report in {directory}")
+        ledger.add_run(run_files.load(directory), directory)
+
+
+def _choose_run(console: Console, drill: str, *, again: bool) -> Path:
+    """Return the directory of the newest run; if `again`, after it was judged again."""
+    directory = _find_newest_report(console, paths.state() / "runs", drill)
     if again:
         dry_run.stop_before_change(f"judge {directory} again, and replace its report")
         old_run, new_run = _judge_again(directory)
         change = f"was {old_run.verdict}, is {new_run.verdict}"
         reason = sentences.describe_verdict(new_run)
         console.line(f"{new_run.drill} of {new_run.started}: {change}: {reason}")
-    if index:
-        dry_run.stop_before_change("write the index of all runs")
-        _open_page(console, write_index(runs))
-    else:
-        dry_run.stop_before_change(f"open the report in {directory}")
-        _open_page(console, directory / "index.html")
+    return directory
 
 
 def _find_newest_report(console: Console, runs: Path, drill: str) -> Path:

@@ -11,7 +11,7 @@ from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.terminal.terminal_text import printable
 
 # The only drill that accepts `--fault`.
-_DRILL_WITH_FAULT_FLAG = "endpoint-failover"
+DRILL_WITH_FAULT_FLAG = "endpoint-failover"
 
 
 def check(
@@ -42,9 +42,9 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
     Args:
         setups: the names of the set-ups; '' stands for the default one.
     """
-    if set(drills) != {_DRILL_WITH_FAULT_FLAG}:
+    if set(drills) != {DRILL_WITH_FAULT_FLAG}:
         raise InvalidSpec(
-            f"--fault works only with {_DRILL_WITH_FAULT_FLAG}", todo=["name that drill alone"]
+            f"--fault works only with {DRILL_WITH_FAULT_FLAG}", todo=["name that drill alone"]
         )
     for name in setups:
         setup_layout = layout.arrange(directory.read(name or directory.DEFAULT))

@@ -31,7 +31,6 @@ def require_valid_flags(
     is_exam: bool,
     check: bool,
     seed: str,
-    as_json: bool,
     lab: str | None,
     form: str = "",
 ) -> None:
@@ -57,11 +56,6 @@ def require_valid_flags(
             "for four repairs in turn: --form repairs",
         ]
         raise InvalidSpec(f"an exam has no form {form[:50]!r}", todo=todo)
-    if as_json and not (is_exam and check):
-        raise InvalidSpec(
-            "--json is for the result of an exam",
-            todo=[f"kubedrill course --exam --check --json{name_flag(name)}"],
-        )
     if is_exam and lab:
         _require_task_number(name, lab, check=check)
     if seed and not _SEED_PATTERN.fullmatch(seed):

@@ -179,12 +179,13 @@ def ensure_built(
     return built
 
 
-def list_versions(console: Console) -> None:
-    """Print the available Kubernetes versions, their sources, and which are already built."""
+def list_versions(console: Console) -> list[dict[str, object]]:
+    """Print the available Kubernetes versions, and which are built. Return them for JSON."""
     platform = cluster.local_platform(console)
     rows = available.rows(platform.docker)
     console.table(("kubernetes", "source", "versions", "what it takes"), rows)
     console.line("create a cluster with one of them: kubedrill up --kubernetes VERSION")
+    return [row._asdict() for row in rows]
 
 
 def pod_image(
@@ -213,7 +214,7 @@ def pod_image(
         command = f"kubedrill up --provider {PODS} --context CTX --image {image}"
         console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
-        console.say(f"{target} holds the image; load it into each host: docs/nodes-as-pods.md")
+        console.say(f"{target} holds the image; load it into each host: docs/reference/builds.md")
 
 
 def prune(console: Console, *, dry: bool, everything: bool = False) -> int:

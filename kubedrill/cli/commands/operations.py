@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Iterator
 from functools import partial
 
+from kubedrill.cli import json_output
 from kubedrill.cluster.nodes import record
 from kubedrill.cluster.operate import checkpoints, cluster, fault_journals, lifecycle, surroundings
 from kubedrill.cluster.operate.add_ons import addon_manager
@@ -79,8 +80,10 @@ def checkpoint(
     listing: bool,
     remove: str,
     delete_data: bool = False,
+    as_json: bool = False,
 ) -> None:
     """Create a checkpoint of a cluster, list its checkpoints, or remove one."""
+    json_output.require_result("--list", as_json=as_json, has_result=listing)
     mode_count = sum([bool(checkpoint), listing, bool(remove)])
     if mode_count != 1:
         raise InvalidSpec(
@@ -92,7 +95,8 @@ def checkpoint(
             ],
         )
     if listing:
-        _list_checkpoints(console, name)
+        with json_output.reporting(as_json=as_json) as document:
+            document["checkpoints"] = _list_checkpoints(console, name)
     elif remove:
         _remove_checkpoint(console, remove, name)
     elif checkpoint:
@@ -300,12 +304,14 @@ def require_healed(name: str) -> None:
         )
 
 
-def _list_checkpoints(console: Console, name: str) -> None:
+def _list_checkpoints(console: Console, name: str) -> list[dict[str, object]]:
+    """Print the checkpoints of a cluster, and return them for JSON."""
     platform = cluster.local_platform(console)
     platform.provider.check()
     platform.attach(name)  # raises if the cluster does not exist
+    listed = checkpoints.listed(platform.provider, name)
     rows = []
-    for saved in checkpoints.listed(platform.provider, name):
+    for saved in listed:
         created = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(saved.taken))
         rows.append((saved.name, created, str(len(saved.nodes)), f"{saved.mebibytes} MiB"))
     if rows:
@@ -315,6 +321,9 @@ def _list_checkpoints(console: Console, name: str) -> None:
             f"{name} has no checkpoint; "
             f"create one with: kubedrill checkpoint NAME --name {shlex.quote(name)}"
         )
+    return [
+        {"name": saved.name, "taken": saved.taken, "mebibytes": saved.mebibytes} for saved in listed
+    ]
 
 
 @contextlib.contextmanager

@@ -13,6 +13,7 @@ from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.apps.rehearsal.report import result_screen
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cluster.config import cluster_flags
 from kubedrill.cluster.config.value_types import suggest_similar
 from kubedrill.drill.results.outcomes import EXIT_STATUS, DrillOutcome
 from kubedrill.drill.run import Scenario, discovery
@@ -78,14 +79,10 @@ def rehearse(
 
 def _require_no_new_cluster(settings: Settings) -> None:
     """Raise if the settings ask for a cluster for which that of `--name` would only stand in."""
-    values = {
-        "like": settings.like,
-        "twin": settings.twin,
-        "kubernetes": settings.kubernetes,
-        "control-planes": settings.control_planes,
-    }
-    for flag, value in values.items():
-        if value:
+    # A rehearsal on the user's cluster has a firewall, too, and takes the workers that are there.
+    for field in (*cluster_flags.FLAGS, "twin"):
+        if field not in ("reach", "workers") and getattr(settings, field):
+            flag = field.replace("_", "-")
             raise InvalidSpec(
                 f"--{flag} describes a new cluster, and --name takes one that exists",
                 todo=[f"leave out --name, or --{flag} and its key in the file"],

@@ -1,4 +1,4 @@
-"""The commands `measure` and `build --image`, for clusters that kubedrill did not create."""
+"""The commands `measure` and `build --probe-image`, for clusters that kubedrill did not create."""
 
 import shlex
 import shutil

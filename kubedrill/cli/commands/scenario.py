@@ -12,13 +12,12 @@ from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.drill_runs import application_flags, launch, search_flags, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.cli.drill_runs.request import DrillRequest
-from kubedrill.cluster.config import value_types
+from kubedrill.cluster.config import cluster_flags, value_types
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.drill.comparison import series
 from kubedrill.drill.results import outcomes
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.drill.run import Scenario, discovery, extension
-from kubedrill.drill.run import settings as cluster_settings
 from kubedrill.drill.run.running.pause import OnFailure
 from kubedrill.production.runbook.runbook import from_flags
 from kubedrill.production.shared.drills.elsewhere import Elsewhere, require_shared
@@ -28,6 +27,11 @@ from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
 from kubedrill.system.terminal.command_line import CommandLine
 from kubedrill.system.terminal.console import Console, several
+
+_HOW_TO_NAME_DRILLS = (
+    "see all drills: kubedrill scenario --list",
+    "or run all: kubedrill scenario --all",
+)
 
 
 def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
@@ -40,7 +44,7 @@ def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
         cluster=flags["name"],
         checkpoint=flags["from_checkpoint"],
         elsewhere=choose_other_cluster(other_cluster),
-        settings=with_provider([*flags["setting"], *opened], flags["provider"]),
+        settings=(*cluster_flags.list_settings(flags), *opened),
         config=expand_home(config).absolute() if config else None,
         endpoint=flags["endpoint"] or "",
         fault=flags["fault"] or "",
@@ -88,7 +92,7 @@ def run(
     """
     request = replace(request, directories=tuple(discovery.folders()), is_dry=dry_run.is_on())
     all_drills = discovery.load_drills(request.directories)
-    _require_known_drills(request, [drill.name for drill in all_drills], everything=everything)
+    _check_names(request, [drill.name for drill in all_drills], everything=everything)
     if like is None:
         return _check_and_run(console, request, ledger, all_drills)
     if request.config or request.names_existing_cluster:
@@ -220,31 +224,23 @@ def choose_other_cluster(flags: Elsewhere) -> Elsewhere | None:
     return None
 
 
-def with_provider(settings: Sequence[str], provider: str) -> tuple[str, ...]:
-    """Return the values of `--setting`, extended by `provider=...` if `--provider` is given."""
-    if not provider:
-        return tuple(settings)
-    if any(cluster_settings.split_key(pair) == ["provider"] for pair in settings):
-        raise InvalidSpec("the provider is given twice", todo=["leave out --setting provider"])
-    return *settings, f"provider={provider}"
-
-
-def _require_known_drills(
-    request: DrillRequest, drill_names: list[str], *, everything: bool
-) -> None:
-    """Raise InvalidSpec if a drill does not exist, or none was named."""
-    names = request.names
-    if request.compare:
-        series_flags.require_commas(request.compare, names, drill_names)
-    todo = ["see all drills: kubedrill scenario --list", "or run all: kubedrill scenario --all"]
-    unknown_names = [name for name in names if name not in drill_names]
+def require_known_drills(names: Sequence[str], known_names: list[str]) -> None:
+    unknown_names = [name for name in names if name not in known_names]
     if unknown_names:
         evidence = [
-            f"'{name}'{value_types.did_you_mean(name, drill_names)}" for name in unknown_names
+            f"'{name}'{value_types.did_you_mean(name, known_names)}" for name in unknown_names
         ]
-        raise InvalidSpec("there is no such drill", evidence=evidence, todo=todo)
-    if not names and not everything:
-        raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)
+        raise InvalidSpec("there is no such drill", evidence=evidence, todo=_HOW_TO_NAME_DRILLS)
+
+
+def _check_names(request: DrillRequest, known_names: list[str], *, everything: bool) -> None:
+    """Raise InvalidSpec if a drill does not exist, or none was named."""
+    if request.compare:
+        series_flags.require_commas(request.compare, request.names, known_names)
+    require_known_drills(request.names, known_names)
+    if not request.names and not everything:
+        problem = "name at least one drill"
+        raise InvalidSpec(problem, evidence=["none was named"], todo=_HOW_TO_NAME_DRILLS)
 
 
 def _check_cluster_flags(

@@ -12,7 +12,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from kubedrill.cli.commands.access import print_export_command
-from kubedrill.cluster.config import reach, spec
+from kubedrill.cluster.config import cluster_flags, reach, spec
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import kubectl
 from kubedrill.cluster.kube.access import kubeconfig as user_config
@@ -86,6 +86,32 @@ def up(
 
     history.append_timings(result.timings)
     _print_how_to_use(console, result.cluster)
+
+
+def collect_settings(
+    name: str | None,
+    cluster: Mapping[str, Any],
+    *,
+    host_context: str | None,
+    host_image: str | None,
+) -> dict[str, Any]:
+    """Return the settings that the user has given as flags. `cluster` has `cluster_flags.FLAGS`."""
+    settings = {field: cluster[field] for field in (*cluster_flags.FIELD_FLAGS, "reach")}
+    # With --provider kubernetes, the nodes are pods in this host cluster.
+    host_cluster = {"context": host_context, "image": host_image}
+    settings |= {"name": name, "host_cluster": _drop_empty(host_cluster)}
+    settings = _drop_empty(settings)
+    if not cluster["setting"]:
+        return settings
+    from kubedrill.drill.run.settings import read_pairs
+
+    cluster_flags.list_settings(cluster)  # raises if a key is given twice
+    by_key = {spec.key_of(field): value for field, value in convert_flags(settings).items()}
+    return spec_loader.merge(read_pairs(cluster["setting"]), by_key)
+
+
+def _drop_empty(settings: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in settings.items() if value}
 
 
 def _require_compatible_flags(
@@ -229,7 +255,6 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         ("kubectl get nodes", f"the context {user_config.PREFIX}{name} is current"),
         (f"kubedrill shell control-plane-1{name_flag(name)}", "open a shell in a node"),
         ("kubedrill scenario --list", "break it, and measure the downtime"),
-        ("kubedrill course", "lessons, and broken clusters to repair"),
         (f"kubedrill down --name {name}", "delete it"),
     )
 

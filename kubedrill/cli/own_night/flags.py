@@ -6,9 +6,9 @@ from typing import Any
 
 from kubedrill.cli.declaration import (
     CLUSTER_SECTION,
-    OTHER_CLUSTER_SECTION,
     SERIES_SECTION,
     DefaultCluster,
+    DrillSection,
 )
 from kubedrill.cli.task import CommandTask
 from kubedrill.drill.nightly.drill_file import (
@@ -24,14 +24,12 @@ from kubedrill.drill.run import settings as cluster_settings
 from kubedrill.system.terminal.console import raw
 
 _OWN_CLUSTERS_ONLY = "nobody watches a night, so it creates its clusters, and removes them"
-# Whole sections of the help are refused, so that a new flag in them is safe until it is listed in
-# _NEW_CLUSTER_FLAGS.
-_REFUSALS_BY_SECTION = {
+# Whole sections of the help are refused, so that a new flag in them is safe.
+_REFUSALS_BY_SECTION: dict[str, str] = {
     CLUSTER_SECTION: _OWN_CLUSTERS_ONLY,
-    OTHER_CLUSTER_SECTION: _OWN_CLUSTERS_ONLY,
+    DrillSection.OTHER_CLUSTER: _OWN_CLUSTERS_ONLY,
     SERIES_SECTION: "each combination runs once a night; compare with an axis, or with two entries",
 }
-_NEW_CLUSTER_FLAGS = ("provider", "setting", "config")
 _REFUSALS_BY_FLAG = {
     "all": "give each drill an entry",
     "list": "it runs no drill",
@@ -70,7 +68,7 @@ def _explain_refusal(scenario: CommandTask, name: str) -> str:
     if declaration.cluster.by_flag.get(name) is DefaultCluster.NONE:
         return _OWN_CLUSTERS_ONLY
     for section, names in declaration.sections.items():
-        if name in names and name not in _NEW_CLUSTER_FLAGS:
+        if name in names:
             return _REFUSALS_BY_SECTION.get(section, "")
     return ""
 

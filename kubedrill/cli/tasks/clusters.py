@@ -1,18 +1,27 @@
 """Declare the commands that create, show, access and remove clusters."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
+from kubedrill.cli.declaration import (
+    NEW_CLUSTER_SECTION,
+    READS_ONLY,
+    ByFlag,
+    DefaultCluster,
+    HelpGroup,
+)
 from kubedrill.cli.task import (
+    CONFIG_HELP,
+    JSON_HELP,
     NAME_HELP,
     STRICT_NAME_HELP,
     UNNAMED,
     console,
     task,
 )
+from kubedrill.cluster.config import cluster_flags
 from kubedrill.system.errors import InvalidSpec
 
 # What `down` deletes, for the text of `--dry`.
@@ -26,30 +35,15 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     word="name",
     command_may_follow=True,
-    iterable=["apply", "reach"],
+    creates_cluster=True,
+    iterable=["apply"],
     help={
         "name": "name of the cluster (default: that in --config, else $KUBEDRILL_NAME, else lab)",
-        "control_planes": "1, 3 or 5 (default: 1); 3 and 5 come with a load balancer",
-        "workers": "0 to 99 (default: 2)",
-        "hollow": "0 to 3000 simulated (hollow) nodes, played by kwok (default: 0)",
-        "kubernetes": "version, such as 1.36, 1.34.3 or latest (default: the newest prebuilt one)",
-        "provider": (
-            "docker (nodes are containers, the default), "
-            "vagrant (VMs) or kubernetes (pods of another cluster)"
-        ),
         "context": "with --provider kubernetes: the context of the cluster that runs the nodes",
         "image": (
             "with --provider kubernetes: the image of nodes, if it is in a registry of your own"
         ),
-        "etcd": "stacked (on control planes, the default) or external (on three nodes of its own)",
-        "load_balancer": (
-            "give Services of type LoadBalancer an address; also for a cluster that exists"
-        ),
-        "config": (
-            "YAML file with these and more settings, one of kubeadm, kind, k3d or minikube, "
-            "or a saved twin"
-        ),
-        "like": "create a twin of the cluster of this context, which is only read",
+        "config": CONFIG_HELP,
         "save": "with --like: only write the twin into this directory, for --config",
         "source": (
             "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto"
@@ -57,65 +51,43 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: kubedrill course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
+        "verbose": "also print each setting that a twin leaves out",
         "delete_data": (
             "replace a node that has not finished joining, even if that deletes its volumes"
         ),
-        "zones": "spread the nodes of each role over this many zones: 0 to 9 (default: 0)",
-        "ip_family": "ipv4 (the default), dual or ipv6",
         "apply": "apply this manifest, directory or - as soon as the API serves; repeatable",
-        "reach": (
-            "let the cluster reach only this outside: a host, an address, a network, or all "
-            "(default: all, but nothing for a twin); repeatable"
-        ),
     },
-    values={
-        "control_planes": "N",
-        "workers": "N",
-        "hollow": "N",
-        "zones": "N",
-        "kubernetes": "VERSION",
-        "config": "FILE",
-        "like": "CONTEXT",
-        "save": "DIRECTORY",
-        "etcd": "stacked|external",
-        "ip_family": "ipv4|dual|ipv6",
-        "apply": "PATH",
-        "reach": "HOST",
+    values={"config": "FILE", "save": "DIRECTORY", "apply": "PATH"},
+    sections={
+        "Flags": ["name", "apply", "save", "bare", "keep", "delete_data"],
+        NEW_CLUSTER_SECTION: [*cluster_flags.FLAGS, "config", "source", "context", "image"],
+        "Output": ["verbose", "show_commands"],
     },
 )
 def up(
     _: Context,
     name: str | None = None,
-    control_planes: str | None = None,
-    workers: str | None = None,
-    kubernetes: str | None = None,
-    provider: str | None = None,
     config: str | None = None,
     source: str = "auto",
     keep: bool = False,
     show_commands: bool = False,
-    hollow: str | None = None,
-    etcd: str | None = None,
+    verbose: bool = False,
     context: str | None = None,
     image: str | None = None,
-    load_balancer: bool = False,
     bare: bool = False,
     delete_data: bool = False,
-    zones: str | None = None,
-    ip_family: str | None = None,
     apply: Sequence[str] | None = None,
-    like: str | None = None,
     save: str | None = None,
-    reach: Sequence[str] | None = None,
+    **cluster: Any,
 ) -> None:
     """Create or repair a cluster, and add it to your kubeconfig.
 
-    The first run builds the node image, which takes some minutes. On an existing cluster, it
-    replaces what is missing, and keeps the settings that you leave out. Flags override --config and
-    --like.
+    Without flags, it has one control plane and two workers. The first run builds the node image,
+    which takes some minutes. On an existing cluster, it replaces what is missing, and keeps the
+    settings that you leave out. Flags override --config and --like.
 
     Examples:
-        kubedrill up  # one control plane and two workers
+        kubedrill up
         kubedrill up --name ha --control-planes 3
         kubedrill up --workers 3 --zones 3 --apply k8s/
         kubedrill up --like production
@@ -123,51 +95,23 @@ def up(
     """
     from kubedrill.cli.commands import up as command
 
-    # These are fields of ClusterSpec. Their flags default to None, because any other default would
-    # override the user's configuration file.
-    settings = {
-        "name": name,
-        "control_planes": control_planes,
-        "workers": workers,
-        "kubernetes": kubernetes,
-        "provider": provider,
-        "hollow": hollow,
-        "etcd": etcd,
-        "load_balancer": load_balancer or None,
-        "zones": zones,
-        "ip_family": ip_family,
-        "reach": reach or None,
-    }
-    given_settings = _select_given_settings(settings, host_context=context, host_image=image)
+    output = console(show_commands, verbose=verbose)
+    settings = command.collect_settings(name, cluster, host_context=context, host_image=image)
     if save is not None:
-        other_flags = (given_settings, config, apply, bare, keep, delete_data, source != "auto")
-        command.save_twin(console(), like, save, has_other_flags=any(other_flags))
+        other_flags = (settings, config, apply, bare, keep, delete_data, source != "auto")
+        command.save_twin(output, cluster["like"], save, has_other_flags=any(other_flags))
         return
     command.up(
-        console(show_commands),
+        output,
         config,
-        given_settings,
+        settings,
         source=source,
         keep=keep,
         bare=bare,
         delete_data=delete_data,
         apply=apply or (),
-        like=like,
+        like=cluster["like"],
     )
-
-
-def _select_given_settings(
-    settings: Mapping[str, Any], *, host_context: str | None, host_image: str | None
-) -> dict[str, Any]:
-    """Return the settings that the user gave as flags: those that are not None."""
-    given_settings = {key: value for key, value in settings.items() if value is not None}
-    # With --provider kubernetes, the nodes are pods in this host cluster.
-    host_cluster = {"context": host_context, "image": host_image}
-    if host_context or host_image:
-        given_settings["host_cluster"] = {
-            key: value for key, value in host_cluster.items() if value
-        }
-    return given_settings
 
 
 @task(
@@ -176,12 +120,12 @@ def _select_given_settings(
     cluster=DefaultCluster.OWN_CHOICE,
     effect=READS_ONLY,
     word="name",
-    help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"},
+    help={"name": "which cluster (default: all)", "json": JSON_HELP},
 )
 def status(_: Context, name: str | None = None, json: bool = False) -> int:
     """Show clusters and their nodes.
 
-    The exit status is 1 if anything is unhealthy.
+    If anything is unhealthy, it says what repairs that, and the exit status is 1.
 
     Examples:
         kubedrill status

@@ -3,7 +3,7 @@
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.task import NAME_HELP, UNNAMED, console, task
+from kubedrill.cli.task import JSON_HELP, NAME_HELP, UNNAMED, console, task
 from kubedrill.system.terminal.hints import name_flag
 
 
@@ -60,7 +60,7 @@ from kubedrill.system.terminal.hints import name_flag
             "with --exam: a word that chooses the labs, the same for everybody (default: "
             "a random one)"
         ),
-        "json": "with --exam --check: print the result as JSON",
+        "json": f"with --check or --list: {JSON_HELP}",
         "name": NAME_HELP,
         "list": "list all labs by domain, with title, level and minutes",
         "wait": "with --check: repeat the checks for as long as a correct fix can take to show",
@@ -98,12 +98,16 @@ def course(
         kubedrill course --exam --seed class-a
         kubedrill course --exam --form repairs
     """
-    only_shows_page = not any([break_, hint, check, solution, undo, exam, seed, json, wait, form])
+    from kubedrill.cli import json_output
+
+    json_output.require_result("--check or --list", as_json=json, has_result=check or list)
+    only_shows_page = not any([break_, hint, check, solution, undo, exam, seed, wait, form])
     if only_shows_page:
         from kubedrill.cli.commands import course_pages
 
         if list:
-            course_pages.list_labs(console(), name, lesson, language)
+            with json_output.reporting(as_json=json) as document:
+                document["labs"] = course_pages.list_labs(console(), name, lesson, language)
         else:
             course_pages.course(console(), lesson, language, name)
         return 0
@@ -114,7 +118,7 @@ def course(
     # These flags exclude each other, except that `--exam --check` hands in an exam.
     course_commands.require_at_most_one_mode(break_, hint, check or exam, solution, undo, list)
     exam_commands.require_valid_flags(
-        name, is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form
+        name, is_exam=exam, check=check, seed=seed, lab=lesson, form=form
     )
     if wait and (exam or not check):
         raise InvalidSpec(
@@ -132,7 +136,7 @@ def course(
     elif hint:
         course_commands.hint(console(), name, language)
     elif check:
-        return course_commands.check(console(), name, language, wait=wait)
+        return course_commands.check(console(), name, language, wait=wait, as_json=json)
     elif solution:
         course_commands.solution(console(), name, lesson, language)
     else:

@@ -1,25 +1,30 @@
 """Declare the commands that run a drill or a measurement."""
 
 from collections.abc import Sequence
+from typing import Any
 
 from invoke.context import Context
 
 from kubedrill.cli.declaration import (
     CLUSTER_SECTION,
-    OTHER_CLUSTER_SECTION,
+    NEW_CLUSTER_SECTION,
     READS_ONLY,
     SERIES_SECTION,
     ByFlag,
     DefaultCluster,
+    DrillSection,
     HelpGroup,
 )
 from kubedrill.cli.task import (
     ANY_CLUSTER_HELP,
     ANY_CLUSTER_PLACEHOLDERS,
+    CONFIG_HELP,
+    JSON_HELP,
     VERBOSE_HELP,
     console,
     task,
 )
+from kubedrill.cluster.config import cluster_flags
 from kubedrill.system.terminal import command_line
 
 # The type of a flag that may be given several times.
@@ -41,14 +46,10 @@ WATCH_HELP = {
     "host": "host name for TLS and for the Host header",
 }
 WATCH_PLACEHOLDERS = {"within": "LIMIT", "good": "CODES", "host": "NAME"}
-REACH_HELP = (
-    "open the firewall to this host, address or network outside the cluster, or to all; repeatable"
-)
 FAILURE_HELP = {
     "pause_on_failure": "stop at the first failure, with the fault in place, until you press Enter",
     "keep_on_failure": "keep the temporary cluster, with its pods, if the run does not pass",
 }
-JSON_HELP = "print the result as JSON, and progress on standard error"
 
 
 @task(
@@ -66,16 +67,8 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
     effect=ByFlag("run drills", list=READS_ONLY),
     word="drill",
     gives_verdict=True,
-    iterable=[
-        "drill",
-        "setting",
-        "variable",
-        "group",
-        "accept",
-        "reach",
-        "apply",
-        *_REPEATABLE_WATCH_FLAGS,
-    ],
+    creates_cluster=True,
+    iterable=["drill", "variable", "group", "accept", "apply", *_REPEATABLE_WATCH_FLAGS],
     may_be_empty=["answer"],
     help={
         "drill": "names of drills",
@@ -90,19 +83,9 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
         "keep": "keep the cluster that was created for the drills",
         **FAILURE_HELP,
         "slow": "also run slow drills",
-        "setting": (
-            "cluster setting, as in a configuration file: "
-            "kubernetes=1.36, proxyMode=nftables; repeatable"
-        ),
-        "config": (
-            "create the cluster with the settings of this file, such as one of kubeadm, "
-            "or of a saved twin"
-        ),
-        "like": "create a twin of the cluster of this context, which is only read",
+        "config": CONFIG_HELP,
         "show_commands": "print every command run in a node",
-        "context": (
-            "run on this context of your kubeconfig: hello, drain and dns can run on any cluster"
-        ),
+        "context": "run on this context of your kubeconfig",
         "allow": "with --context: api (default), or nodes for node-failure and static-pods, too",
         "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
         "image": (
@@ -118,10 +101,7 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
             "the API's load balancer: "
             "default, kubeadm, keepalived, kubespray, or a directory with your files"
         ),
-        "fault": (
-            "with endpoint-failover, play only this: "
-            "power, api-stop, api-hang, proxy-down or cut-off"
-        ),
+        "fault": "play only this: power, api-stop, api-hang, proxy-down or cut-off",
         "repeat": (
             "run the drill so many times, and show medians and ranges (default with --compare: 5)"
         ),
@@ -129,15 +109,15 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
             "run variants in turn, and say which is better: "
             "endpoint=kubeadm,keepalived, or a key of --setting"
         ),
-        "minutes": "with explore, how long to search; shrinking a failure takes more (default: 30)",
-        "seed": "with explore, the number that fixes the order of steps (default: a random one)",
+        "minutes": "how long to search; shrinking a failure takes more (default: 30)",
+        "seed": "the number that fixes the order of steps (default: a random one)",
         "verbose": VERBOSE_HELP,
         "apply": (
             "install this on a new cluster first, and watch its Services: "
             "manifests, a kustomization, or a rehearse.yaml; repeatable"
         ),
         **WATCH_HELP,
-        "runbook": "with maintenance or etcd-disaster, run this playbook or script of yours",
+        "runbook": "run this playbook or script of yours",
         "upgrade_to": (
             "the runbook upgrades to this Kubernetes version; "
             "a new cluster starts one minor version lower"
@@ -158,18 +138,14 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
         "accept": "pass despite what the run left out or blocked, by its name; repeatable",
-        "reach": REACH_HELP,
         "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
-        "provider": "nodes of a new cluster: docker (containers, the default) or vagrant (VMs)",
         "json": JSON_HELP,
     },
     values={
         **ANY_CLUSTER_PLACEHOLDERS,
         **WATCH_PLACEHOLDERS,
         "drill": "NAME",
-        "setting": "KEY=VALUE",
         "config": "FILE",
-        "like": "CONTEXT",
         "from_checkpoint": "CHECKPOINT",
         "stop_when": "LIMIT",
         "allow": "api|nodes",
@@ -191,22 +167,18 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
         "variable": "NAME=VALUE",
         "group": "NAME=NODES",
         "accept": "NAME",
-        "reach": "HOST",
     },
     sections={
-        "Flags": ["list", "all", "slow", "accept", "reach"],
+        "Flags": ["list", "all", "slow", "accept", "delete_emptydir_data"],
         CLUSTER_SECTION: [
             "name",
             "fresh",
             "keep",
             "keep_on_failure",
             "pause_on_failure",
-            "provider",
-            "setting",
-            "like",
-            "config",
             "from_checkpoint",
         ],
+        NEW_CLUSTER_SECTION: [*cluster_flags.FLAGS, "config"],
         "Output": ["json", "verbose", "show_commands"],
         "Your application": [
             "apply",
@@ -218,11 +190,11 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
             "host",
             "target",
         ],
-        "Your data": ["delete_emptydir_data"],
         SERIES_SECTION: ["repeat", "compare"],
-        "A search for failures": ["minutes", "seed"],
-        "Your load balancer": ["endpoint", "fault"],
-        "Your runbook": [
+        DrillSection.SEARCH: ["minutes", "seed"],
+        DrillSection.ENDPOINT: ["endpoint"],
+        DrillSection.FAULT: ["fault"],
+        DrillSection.RUNBOOK: [
             "runbook",
             "prepare",
             "interrupt",
@@ -235,7 +207,7 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
             "on_control_planes",
             "report_output",
         ],
-        OTHER_CLUSTER_SECTION: [
+        DrillSection.OTHER_CLUSTER: [
             "context",
             "kubeconfig",
             "allow",
@@ -248,7 +220,6 @@ JSON_HELP = "print the result as JSON, and progress on standard error"
 def scenario(
     _: Context,
     drill: list[str],
-    setting: list[str],
     all: bool = False,
     list: bool = False,
     name: str = "",
@@ -283,23 +254,24 @@ def scenario(
     group: Repeated = None,
     on_control_planes: bool = False,
     report_output: bool = False,
-    provider: str = "",
     json: bool = False,
     delete_emptydir_data: bool = False,
-    like: str | None = None,
     upgrade_to: str | None = None,
     answer: str | None = None,
     accept: Repeated = None,
     prepare: str | None = None,
     interrupt: str | None = None,
     ansible: str | None = None,
-    reach: Repeated = None,
     pause_on_failure: bool = False,
     keep_on_failure: bool = False,
     minutes: str | None = None,
     seed: str | None = None,
+    **cluster: Any,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
+
+    A new cluster has the nodes that its drill needs. Some drills have further flags, for a runbook,
+    a load balancer, a search, or a cluster of yours: kubedrill scenario NAME --help
 
     Examples:
         kubedrill scenario --list
@@ -311,7 +283,7 @@ def scenario(
         kubedrill scenario explore --apply k8s/ --minutes 30
         kubedrill scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
-    flags = locals().copy()  # by name, as a file of `matrix --config` gives them
+    flags = locals() | cluster  # by name, as a file of `matrix --config` gives them
     if list:
         from kubedrill.cli.commands import drill_list
 
@@ -321,7 +293,8 @@ def scenario(
 
     with document.reporting("scenario", as_json=json) as ledger:
         request = command.build_request(flags, command_line.recall())
-        return command.run(console(), request, ledger, everything=all, like=like)
+        output = console(verbose=verbose)
+        return command.run(output, request, ledger, everything=all, like=cluster["like"])
 
 
 @task(

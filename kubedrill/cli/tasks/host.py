@@ -3,7 +3,7 @@
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.task import console, task
+from kubedrill.cli.task import JSON_HELP, console, task
 
 
 @task(
@@ -40,7 +40,7 @@ def setup(_: Context, provider: str = "docker") -> None:
         "control_planes": "control planes of the cluster that you want: 1, 3 or 5",
         "workers": "workers of the cluster that you want",
         "kubernetes": "minor version, such as 1.37",
-        "json": "print the findings as JSON",
+        "json": JSON_HELP,
         "context": (
             "check the cluster of this context of your kubeconfig instead: "
             "which drills are possible there"
@@ -131,11 +131,12 @@ def doctor(
             "only the image of nodes that are pods: "
             "write it to FILE.tar, or push it to REGISTRY/PATH:TAG"
         ),
-        "image": (
-            "only the image that `measure` needs elsewhere: "
+        "probe_image": (
+            "only the image of the probes, for a cluster that kubedrill did not create: "
             "write it to FILE.tar, or push it to REGISTRY/PATH:TAG"
         ),
         "list": "only show which Kubernetes versions are available, and from where",
+        "json": f"with --list: {JSON_HELP}",
         "save": (
             "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]"
         ),
@@ -143,14 +144,14 @@ def doctor(
             "install a saved build instead of building: "
             "FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]"
         ),
-        "overwrite": "with --save, --image or --pod-image: replace the file or tag if it exists",
+        "overwrite": "replace the file or tag of --save, --probe-image or --pod-image",
         "extras": (
             "also build what is otherwise built at first use, such as MetalLB and metrics-server"
         ),
     },
     values={
         "kubernetes": "VERSION",
-        "image": "TARGET",
+        "probe_image": "TARGET",
         "pod_image": "TARGET",
         "save": "TARGET",
         "load": "TARGET",
@@ -161,13 +162,14 @@ def build(
     kubernetes: str | None = None,
     source: str = "auto",
     box: bool = False,
-    image: str = "",
+    probe_image: str = "",
     pod_image: str = "",
     list: bool = False,
     save: str | None = None,
     load: str | None = None,
     overwrite: bool = False,
     extras: bool = False,
+    json: bool = False,
 ) -> None:
     """Build the node image and the image store, or load them.
 
@@ -177,9 +179,11 @@ def build(
         kubedrill build --list
         kubedrill build --extras --save class.tar
     """
+    from kubedrill.cli import json_output
     from kubedrill.cli.commands import host, saved_builds
 
-    other_modes = {"box": box, "image": image, "pod-image": pod_image, "list": list}
+    json_output.require_result("--list", as_json=json, has_result=list)
+    other_modes = {"box": box, "probe-image": probe_image, "pod-image": pod_image, "list": list}
     if load is not None:
         build_flags = {
             "save": save is not None,
@@ -193,13 +197,14 @@ def build(
         saved_builds.require_not_combined("save", other_modes)
         saved_builds.save(console(), kubernetes, source, save, overwrite=overwrite, extras=extras)
     elif list:
-        host.list_versions(console())
+        with json_output.reporting(as_json=json) as document:
+            document["versions"] = host.list_versions(console())
     elif pod_image:
         host.pod_image(console(), kubernetes, source, pod_image, overwrite=overwrite)
-    elif image:
+    elif probe_image:
         from kubedrill.cli.commands import remote
 
-        remote.export_probe_image(console(), image, overwrite=overwrite)
+        remote.export_probe_image(console(), probe_image, overwrite=overwrite)
     else:
         host.build(console(), kubernetes, source, box=box, extras=extras)
 
@@ -318,12 +323,13 @@ def test(
             "idle (3+2 at rest), images (four images into 1+3), "
             "commands (lists, dry runs and large inputs, without a cluster)"
         ),
-        "json": (
+        "json": JSON_HELP,
+        "out": (
             "also write the figures, and a description of this machine, "
             "to this file after each group"
         ),
         "compare": (
-            "file of --json to compare with; "
+            "file of --out to compare with; "
             "given twice, the two files are compared and nothing is measured"
         ),
         "peer": (
@@ -331,10 +337,16 @@ def test(
             "and print ratios"
         ),
     },
-    values={"compare": "FILE", "runs": "N", "only": "GROUP", "json": "FILE", "peer": "kind"},
+    values={"compare": "FILE", "runs": "N", "only": "GROUP", "out": "FILE", "peer": "kind"},
 )
 def bench(
-    _: Context, compare: list[str], runs: int = 3, only: str = "", json: str = "", peer: str = ""
+    _: Context,
+    compare: list[str],
+    runs: int = 3,
+    only: str = "",
+    out: str = "",
+    peer: str = "",
+    json: bool = False,
 ) -> int:
     """Measure kubedrill's speed, memory and disk.
 
@@ -345,5 +357,5 @@ def bench(
     from kubedrill.cli.commands import bench as command
 
     return command.bench(
-        console(), runs=runs, only=only, json_file=json, against=compare, beside=peer
+        console(), runs=runs, only=only, json_file=out, against=compare, beside=peer, as_json=json
     )

@@ -8,6 +8,7 @@ from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGr
 from kubedrill.cli.task import (
     ANY_CLUSTER_HELP,
     ANY_CLUSTER_PLACEHOLDERS,
+    JSON_HELP,
     NAME_HELP,
     UNNAMED,
     console,
@@ -51,7 +52,7 @@ def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
         "node": "lab-worker-1, or worker-1 (default: all nodes, a line for each component)",
         "component": "one component, with all details: kubelet, etcd, coredns ...",
         "explain": "what each flag and field does, and why it matters",
-        "json": "print everything as JSON",
+        "json": JSON_HELP,
         "name": NAME_HELP,
     },
     values={"component": "NAME"},
@@ -120,6 +121,7 @@ def components(
             "- for standard input; repeatable"
         ),
         "format": "how to print the findings",
+        "json": JSON_HELP,
         "accept": (
             "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; "
             "or input that was not examined: unread:nodes; repeatable"
@@ -187,6 +189,7 @@ def checkup(
     api_versions: Sequence[str] | None = None,
     kubernetes: str = "",
     release_name: str = "",
+    json: bool = False,
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
@@ -202,6 +205,9 @@ def checkup(
     from kubedrill.apps.checkup.gate import CheckupGate
     from kubedrill.system.errors import InvalidSpec
 
+    if json and format not in ("text", "json"):
+        raise InvalidSpec(f"--json contradicts --format {format}", todo=["leave one out"])
+    form = "json" if json else format
     gate = CheckupGate(accept or (), fail_on, allow or (), only_new)
     if only_new and not from_:
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
@@ -230,7 +236,7 @@ def checkup(
             kubernetes=kubernetes,
             release=release_name,
         )
-        return checkup_files.checkup(console(), sources, patch=patch, form=format, gate=gate)
+        return checkup_files.checkup(console(), sources, patch=patch, form=form, gate=gate)
     from kubedrill.cli.commands import checkup as command
 
     return command.checkup(
@@ -244,6 +250,6 @@ def checkup(
         image=image,
         pull_secret=pull_secret,
         delete_data=delete_emptydir_data,
-        form=format,
+        form=form,
         gate=gate,
     )

@@ -53,6 +53,10 @@ from kubedrill.system.paths import expand_home
         "out": "DIRECTORY",
         "join": "DIRECTORY",
     },
+    sections={
+        "Flags": ["config", "run", "job", "shard", "out", "publish_all", "join", "json", "schema"],
+        "For kubedrill's own matrix": ["night", "plan"],
+    },
 )
 def matrix(
     _: Context,

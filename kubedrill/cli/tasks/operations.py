@@ -4,6 +4,7 @@ from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
+    JSON_HELP,
     NAME_HELP,
     STRICT_NAME_HELP,
     UNNAMED,
@@ -159,6 +160,7 @@ def resume(_: Context, name: str = UNNAMED) -> None:
     help={
         "checkpoint": "name of the new checkpoint",
         "list": "list the cluster's checkpoints",
+        "json": f"with --list: {JSON_HELP}",
         "remove": "delete this checkpoint; the cluster is never guessed",
         "name": NAME_HELP,
         "delete_data": "stop the nodes even if they have files in memory, which are then lost",
@@ -172,6 +174,7 @@ def checkpoint(
     remove: str = "",
     name: str = UNNAMED,
     delete_data: bool = False,
+    json: bool = False,
 ) -> None:
     """Save a whole cluster as a checkpoint.
 
@@ -184,7 +187,13 @@ def checkpoint(
     from kubedrill.cli.commands import operations
 
     operations.checkpoint(
-        console(), checkpoint, name, listing=list, remove=remove, delete_data=delete_data
+        console(),
+        checkpoint,
+        name,
+        listing=list,
+        remove=remove,
+        delete_data=delete_data,
+        as_json=json,
     )
 
 

@@ -8,6 +8,7 @@ from kubedrill.cli.declaration import (
     HelpGroup,
 )
 from kubedrill.cli.task import (
+    JSON_HELP,
     console,
     task,
 )
@@ -25,6 +26,7 @@ from kubedrill.cli.task import (
         "trends": "open the page of all figures over time, and print changes beyond the noise",
         "publish": "prepare all pages for a web server: move their shared part to one file, "
         "and add a page of when each combination of the matrix last ran",
+        "json": f"{JSON_HELP}, as `scenario` does, and open no browser",
     },
     values={"drill": "NAME"},
 )
@@ -35,6 +37,7 @@ def report(
     again: bool = False,
     trends: bool = False,
     publish: bool = False,
+    json: bool = False,
 ) -> None:
     """Open the report of the newest drill.
 
@@ -44,9 +47,14 @@ def report(
         kubedrill report
         kubedrill report --drill ha-failover
     """
+    from kubedrill.cli import json_output
     from kubedrill.cli.commands import drills
 
-    if trends:
+    has_one_run = not (list or trends or publish)
+    json_output.require_result("a single run", as_json=json, has_result=has_one_run)
+    if json:
+        drills.print_json(console(), drill, again=again)
+    elif trends:
         drills.show_trends(console())
     elif publish:
         drills.publish(console())

@@ -1,25 +1,29 @@
 """Declare the command that rehearses failures on an application."""
 
+from typing import Any
+
 from invoke.context import Context
 
 from kubedrill.cli.declaration import (
+    CLUSTER_SECTION,
+    NEW_CLUSTER_SECTION,
     ByFlag,
     DefaultCluster,
     HelpGroup,
 )
 from kubedrill.cli.drill_themes import EVENT_NAMES
 from kubedrill.cli.task import (
+    JSON_HELP,
     console,
     task,
 )
 from kubedrill.cli.tasks.drills import (
     FAILURE_HELP,
-    JSON_HELP,
-    REACH_HELP,
     WATCH_HELP,
     WATCH_PLACEHOLDERS,
     Repeated,
 )
+from kubedrill.cluster.config import cluster_flags
 
 
 @task(
@@ -34,6 +38,7 @@ from kubedrill.cli.tasks.drills import (
         ),
     ),
     gives_verdict=True,
+    creates_cluster=True,
     iterable=[
         "filename",
         "image",
@@ -48,7 +53,6 @@ from kubedrill.cli.tasks.drills import (
         "from_",
         "accept",
         "set",
-        "reach",
     ],
     help={
         "filename": (
@@ -58,7 +62,9 @@ from kubedrill.cli.tasks.drills import (
             "image or archive to load; "
             "those that the manifests name and Docker or Podman has are loaded anyway; repeatable"
         ),
-        "event": f"play only this: {', '.join(EVENT_NAMES)}, or any drill; repeatable",
+        "event": (
+            f"play only this: {', '.join(EVENT_NAMES)}, or any drill but maintenance; repeatable"
+        ),
         "service": (
             "request to send: shop/web:80/cart, 'POST shop/web:80/cart BODY', "
             "shop/db:70:grpc; repeatable"
@@ -82,11 +88,7 @@ from kubedrill.cli.tasks.drills import (
         "keep": "keep the new cluster, with the application",
         **FAILURE_HELP,
         "namespace": "namespace of objects that name none",
-        "like": "create a twin of the cluster of this context, which is only read",
         "twin": "create the twin that `up --like CONTEXT --save` has written to this directory",
-        "kubernetes": "the new cluster's version, such as 1.36 (default: the twin's, or as for up)",
-        "control_planes": "1, 3 or 5 for the new cluster (default: the twin's, or 1)",
-        "workers": "workers of the new cluster (default: the twin's, or 3 in three zones)",
         "timeout": "how long pods may take to get ready, and a drain to end (default: 3m)",
         "good": "status codes that count as good (default: 200-399, and 200-299 for --service)",
         "header": "header to send to all Services: 'NAME: VALUE'; repeatable",
@@ -119,7 +121,6 @@ from kubedrill.cli.tasks.drills import (
             "pass despite what was left out, or a worker that is killed or crashes: "
             "job:shop/load, killed:shop/mailer; repeatable"
         ),
-        "reach": REACH_HELP,
         "verbose": "also print phases, and every cause, limit and note of the result",
         "json": JSON_HELP,
     },
@@ -131,11 +132,7 @@ from kubedrill.cli.tasks.drills import (
         "baseline": "FILE",
         "out": "DIRECTORY",
         "config": "FILE",
-        "like": "CONTEXT",
         "twin": "DIRECTORY",
-        "kubernetes": "VERSION",
-        "control_planes": "N",
-        "workers": "N",
         "timeout": "DURATION",
         "chart": "PATH",
         "values": "FILE",
@@ -145,7 +142,35 @@ from kubedrill.cli.tasks.drills import (
         "accept": "NAME",
         "release_name": "NAME",
         "set": "KEY=VALUE",
-        "reach": "HOST",
+    },
+    sections={
+        "Flags": ["config", "event", "from_", "with_fixes", "allow", "accept"],
+        "Your application": [
+            "filename",
+            "chart",
+            "values",
+            "set",
+            "release_name",
+            "namespace",
+            "needs",
+            "image",
+            "timeout",
+        ],
+        "Requests and limits": [
+            "service",
+            "slow",
+            "header",
+            "host",
+            "good",
+            "interval",
+            "within",
+            "baseline",
+            "real_requests",
+            "verify",
+        ],
+        CLUSTER_SECTION: ["name", "keep", "keep_on_failure", "pause_on_failure"],
+        NEW_CLUSTER_SECTION: [*cluster_flags.FLAGS, "twin"],
+        "Output": ["out", "json", "verbose"],
     },
 )
 def rehearse(
@@ -163,11 +188,7 @@ def rehearse(
     keep: bool = False,
     with_fixes: bool = False,
     namespace: str = "",
-    like: str = "",
     twin: str = "",
-    kubernetes: str = "",
-    control_planes: str = "",
-    workers: str = "",
     timeout: str = "",
     good: str = "",
     header: Repeated = None,
@@ -185,14 +206,14 @@ def rehearse(
     release_name: str = "",
     real_requests: bool = False,
     json: bool = False,
-    reach: Repeated = None,
     pause_on_failure: bool = False,
     keep_on_failure: bool = False,
+    **cluster: Any,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
-    It creates a cluster with three zones, or a twin of yours, applies your files, and plays
-    rollouts, drains, node and zone failures, and failing dependencies.
+    It creates a cluster with three workers in three zones, or a twin of yours, applies your files,
+    and plays rollouts, drains, node and zone failures, and failing dependencies.
 
     Examples:
         kubedrill rehearse --filename k8s/ --image shop:dev
@@ -216,11 +237,7 @@ def rehearse(
         "verify": verify,
         "baseline": baseline,
         "namespace": namespace,
-        "like": like,
         "twin": twin,
-        "kubernetes": kubernetes,
-        "control_planes": control_planes,
-        "workers": workers,
         "timeout": timeout,
         "with_fixes": with_fixes,
         "good": good,
@@ -237,7 +254,7 @@ def rehearse(
         "set": set,
         "release_name": release_name,
         "real_requests": real_requests,
-        "reach": reach,
+        **cluster,
     }
     with document.reporting("rehearse", as_json=json) as ledger:
         loaded_settings = settings.load(config, flags)

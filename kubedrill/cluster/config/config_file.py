@@ -159,7 +159,7 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     file_kinds.require_no_cluster_api(name, text)
     is_kubeadms = bool(_KUBEADM_API_VERSION.search(text)) and not _SIGN_OF_KIND_TOOL.search(text)
     root, content = _parse_or_explain(name, text, is_kubeadms=is_kubeadms)
-    advice = ["write lines such as 'workers: 3'; docs/configuration.md lists the keys"]
+    advice = ["write lines such as 'workers: 3'; docs/reference/configuration.md lists the keys"]
     return _build_file(name, text, root, content, advice, is_kubeadms=is_kubeadms)
 
 

@@ -114,7 +114,8 @@ def ensure(
             )
         built = Attempts(available).try_builders(kubernetes, source, prefer, _build_nodes)
 
-    if is_for_new_cluster:
+    # A file or a twin has the version of the user's own cluster.
+    if is_for_new_cluster and not kubernetes.startswith(versions.ABOUT):
         _warn_if_unsupported(built.store.kubernetes.removeprefix("v"), say)
     return built
 

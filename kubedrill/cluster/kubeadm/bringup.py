@@ -204,7 +204,7 @@ class BringUp:
         return self._boot_node(BALANCER)
 
     def steps(self) -> list[BringUpStep]:
-        """Return the steps in their order. docs/how-it-works.md explains them under these names."""
+        """Return the steps in their order. CONTRIBUTING.md explains them under these names."""
         return [
             BringUpStep("boot the first control plane", self._boot_first_control_plane),
             BringUpStep(

@@ -16,6 +16,7 @@ from kubedrill.system.documents import loading
 from kubedrill.system.documents.limits import Allowance
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
+from kubedrill.system.terminal.console import Detail, several
 
 _GRACE_PERIOD_FIELD = "shutdownGracePeriod"
 # The package unattended-upgrades limits systemd-logind's shutdown delay to this value, and its
@@ -95,6 +96,11 @@ def _load(
     _require_readable_fields(spec, source)
     if isinstance(spec.network, NetworkPlugin):
         spec = spec.model_copy(update={"network": network_plugin.with_digest(spec.network)})
+    if spec.imported.edits and "extraArgs" in from_flags:  # hand edits would undo these flags
+        from kubedrill.cluster.twin.saved import twin_edits
+
+        imported = twin_edits.remove_overridden_edits(spec.imported, from_flags["extraArgs"])
+        spec = spec.model_copy(update={"imported": imported})
     if _has_component_settings(spec):
         spec = _adapt_component_settings(spec, file, directory, say)
     if file and file.is_from_twin:
@@ -163,9 +169,23 @@ def _adapt_component_settings(
     spec = anonymous_health.allow_health_checks(spec)
     spec = _warn_about_shutdown_period(spec)
     hand_edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
-    for remark in (*spec.imported.list_remarks(), *hand_edits):
-        say(remark)
+    _say_remarks([*hand_edits, *spec.imported.list_remarks()], say)
     return spec
+
+
+def _say_remarks(remarks: Sequence[str], say: Callable[[str], None]) -> None:
+    """Say the remarks, but fold those that hold for any copy of a cluster under --verbose."""
+    from kubedrill.cluster.config.adapting import production
+
+    routine = [remark for remark in remarks if remark.endswith(production.ROUTINE_REASONS)]
+    for remark in remarks:
+        if remark not in routine:
+            say(remark)
+    if routine:
+        count = several(len(routine), "setting")
+        say(f"left out {count} that kubedrill chooses, such as addresses; --verbose lists them")
+    for remark in routine:
+        say(Detail(remark))
 
 
 def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) -> ConfigFile:

@@ -5,5 +5,5 @@ A fault is a frozen dataclass that runs nothing itself. It returns a `Plan`, who
 injection.
 
 Begin with model.py, then injection.py, which writes the undo and has perform.py run the actions.
-node/nodes.py has the simplest faults, and docs/contributing.md explains how to add one.
+node/nodes.py has the simplest faults, and CONTRIBUTING.md explains how to add one.
 """

@@ -316,7 +316,7 @@ def _explain_lacks(fault: Fault, lacks: list[needs.Lack]) -> Unsupported:
     if unmet_needs & needs.KERNEL_FEATURES_BY_NEED.keys():
         todo.append(needs.OTHER_KERNEL_ADVICE)
     elif needs.OWN_MACHINE in unmet_needs:
-        todo.append("use VMs, on a machine that runs Linux: docs/virtual-machines.md")
+        todo.append("use VMs, on a machine that runs Linux: docs/reference/builds.md")
     return Unsupported(f"the nodes do not support this fault: {fault!s}", lacks, todo=todo)
 
 

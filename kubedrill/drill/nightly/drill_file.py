@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from kubedrill.cluster.config import config_file
+from kubedrill.cluster.config import cluster_flags, config_file
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.run import settings as cluster_settings
 from kubedrill.system.documents.limits import MAX_PROBLEMS
@@ -28,7 +28,7 @@ DRILL = "drill"
 ONLY = "only"
 # Keys with this prefix are ignored. They hold YAML anchors, as in Docker Compose.
 EXTENSION_PREFIX = "x-"
-SEE_THE_REFERENCE = "docs/nightly-reference.md explains the file"
+SEE_THE_REFERENCE = "docs/reference/configuration.md explains the file"
 _ENTRY_NAME = re.compile(r"\w[\w.-]{0,49}")
 # ${NAME}, or $${NAME} for that very text.
 _VARIABLE = re.compile(r"\$(?P<escape>\$?)\{(?P<name>[A-Za-z_][A-Za-z0-9_]*)\}")
@@ -366,9 +366,10 @@ class _FileReader:
     def _check_settings(self, values: Sequence[FlagValue], axes: Mapping[str, object]) -> None:
         """Refuse a setting that is also an axis: a column of the page would not be what it says."""
         for value in values:
-            if value.flag.name not in ("setting", "provider"):
+            name = value.flag.name
+            if name not in ("setting", *cluster_flags.FIELD_FLAGS):
                 continue
-            key = _normalize_axis(str(value.value)) if value.flag.name == "setting" else "provider"
+            key = _normalize_axis(str(value.value) if name == "setting" else name)
             for axis in axes:
                 if f"{key}.".startswith(f"{axis}.") or f"{axis}.".startswith(f"{key}."):
                     advice = f"to limit a drill to one value, write only: {{{axis}: VALUE}}"

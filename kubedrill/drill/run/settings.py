@@ -58,7 +58,7 @@ def read_pairs(pairs: Sequence[str]) -> dict[str, Any]:
         raise InvalidSpec(
             "invalid cluster settings",
             evidence=problems,
-            todo=["docs/configuration.md lists the keys"],
+            todo=["docs/reference/configuration.md lists the keys"],
         )
     return settings
 

@@ -1,6 +1,6 @@
 """The course behind `kubedrill course`: lessons to read, labs to solve, and mock CKA exams.
 
-Each lab is a file in `labs`; to add one, see docs/writing-a-lab.md. Start reading with
+Each lab is a file in `labs`; to add one, see CONTRIBUTING.md. Start reading with
 `practice.py`.
 
 - The "shop" is a sample application that runs during every lab. Its "customer" sends requests to

@@ -108,7 +108,7 @@ class Cheat(_Strict):
 
 
 class CourseLab(_Strict):
-    """A lab, as its file describes it. docs/writing-a-lab.md has the details.
+    """A lab, as its file describes it. CONTRIBUTING.md has the details.
 
     Args:
         level: the difficulty; 1 is the easiest.

@@ -73,7 +73,7 @@ class Exam:
     Args:
         seed: the word from which the labs were chosen.
         labs: the names of the labs, in the order of the tasks.
-        result: the final result; empty until the exam ends. docs/course-reference.md has its keys.
+        result: the final result; empty until the exam ends. The manual has its keys.
         done: the grades of the tasks that were handed in.
         began: the timestamp at which the first task was shown. It is set with the first grade.
         seconds: how long the graded tasks took.

@@ -19,7 +19,7 @@ DEFAULT = "default"
 NAMES = (DEFAULT, "kubeadm", "keepalived", "kubespray")
 SHIPPED = Path(__file__).parent / "setups"
 # Advice for error messages.
-SEE_THE_GUIDE = "see docs/test-your-load-balancer.md"
+SEE_THE_GUIDE = "see docs/guides/load-balancer.md"
 _MAX_ENTRIES = 200
 # Stands for the path of keepalived.conf in a set-up without one, which has a single set of files.
 _NO_KEEPALIVED = ""

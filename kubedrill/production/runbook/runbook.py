@@ -18,7 +18,7 @@ from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
 
 # The suggestion in errors that have no better one.
-SEE_THE_GUIDE = "see docs/test-your-runbook.md"
+SEE_THE_GUIDE = "see docs/guides/runbook.md"
 # For each kind of node that `--group` accepts: the common names of such inventory groups, separated
 # by spaces. Groups with these names need no `--group`.
 USUAL_GROUPS = {

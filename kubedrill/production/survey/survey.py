@@ -181,7 +181,7 @@ def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
     if is_config_forbidden and are_pods_forbidden:
         raise KubedrillError(
             f"cannot tell whether kubeadm made '{context}': you may not read kube-system",
-            todo=["get the permissions in docs/test-your-settings.md"],
+            todo=["get the permissions in docs/reference/your-files.md"],
         )
     raise KubedrillError(
         f"kubeadm did not make '{context}', so kubedrill cannot build its control plane",

@@ -1,4 +1,4 @@
-"""The limits on users' documents and on their errors. docs/commands.md lists them."""
+"""The limits on users' documents and on their errors. docs/reference/commands.md lists them."""
 
 import itertools
 import textwrap
@@ -62,7 +62,7 @@ class Malformed(Unreadable):
 class OverLimit(Unreadable):
     """Document that exceeds a limit."""
 
-    advice = "check that you named the right file; docs/commands.md lists the limits"
+    advice = "check that you named the right file; docs/reference/commands.md lists the limits"
 
 
 class NotUnicode(Unreadable):

@@ -171,6 +171,16 @@ class TestCommand:
         for _ in range(2):
             assert self.bench(json_file=str(tmp_path / "figures.json")) == 0
 
+    def test_json_has_the_figures_and_their_comparison(
+        self, measured: Place, tmp_path: Path, capsys: Capture
+    ) -> None:
+        old = str(tmp_path / "old.json")
+        self.bench(json_file=old)
+        capsys.readouterr()
+        command.bench(Console(), runs=3, only="single", json_file="", against=[old], as_json=True)
+        document = json.loads(capsys.readouterr().out)
+        assert (document["figures"][0]["median"], document["comparison"][0]["ratio"]) == (2.5, 1)
+
     def test_measured_kept_and_compared(
         self, measured: Place, tmp_path: Path, capsys: Capture
     ) -> None:

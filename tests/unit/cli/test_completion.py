@@ -131,7 +131,7 @@ def press_tab(shell_name: str, program: str, lines: list[str]) -> list[str]:
     launcher.chmod(0o755)
     (home / "tasks.py").write_text("from kubedrill.cli.tasks import *\n")
     env = {"PATH": f"{home}/bin:{os.environ['PATH']}", "HOME": str(home), "TERM": "xterm"}
-    manual = (paths.repository() / "docs" / "commands.md").read_text()
+    manual = (paths.repository() / "docs/reference/commands.md").read_text()
     (setup,) = re.findall(rf"^    (.*--print-completion-script {shell_name}.*?) +#", manual, re.M)
     setup = setup.replace("kubedrill", program)
     if (shell_name, program) == ("zsh", "invoke"):

@@ -100,7 +100,7 @@ def test_the_manual_gives_each_exception_a_meaning(
 ) -> None:
     assert run(name, flag, "") == 0
     assert ran[0][flag.removeprefix("--")] == ""
-    assert f'`{flag} ""`' in (paths.repository() / "docs" / "commands.md").read_text()
+    assert f'`{flag} ""`' in (paths.repository() / "docs/reference/commands.md").read_text()
 
 
 @pytest.mark.parametrize(

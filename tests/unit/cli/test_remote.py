@@ -1,4 +1,4 @@
-"""`kubedrill measure` and `kubedrill build --image`: which cluster, which image, which status."""
+"""`measure` and `build --probe-image`: which cluster, which image, which status."""
 
 from pathlib import Path
 from types import SimpleNamespace

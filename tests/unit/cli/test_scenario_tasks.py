@@ -106,11 +106,6 @@ class TestDrills:
             (DrillRequest(tuple(names), cluster=name, checkpoint=checkpoint, **flags), everything)
         ]
 
-    def test_the_provider_is_a_setting(self) -> None:
-        assert scenario.with_provider(["workers=3"], "vagrant") == ("workers=3", "provider=vagrant")
-        with pytest.raises(InvalidSpec, match="given twice"):
-            scenario.with_provider(["provider=docker"], "vagrant")
-
 
 class TestMistyped:
     @pytest.mark.parametrize(

@@ -54,7 +54,7 @@ def test_a_new_flag_takes_no_letter(command: str, monkeypatch: pytest.MonkeyPatc
     [
         ("scenario", ["-n, --name", "-v, --verbose"]),
         ("checkup", ["-f, --filename", "-o, --format"]),
-        ("rehearse", ["-f, --filename", "-o, --out"]),
+        ("rehearse", ["-f, --filename"]),
         ("exec", []),
     ],
 )
@@ -68,10 +68,8 @@ def test_the_help_shows_the_letters(command: str, shown: list[str]) -> None:
     ("line", "flags"),
     [
         ("scenario hello -o json", {"json": True, "slow": False, "drill": ["hello"]}),
-        ("measure -o json", {"json": False, "host": "json"}),
-        ("measure -o shop.example", {"json": False, "host": "shop.example"}),
-        ("rehearse -o json", {"json": False, "out": "json"}),
-        ("rehearse -ojson", {"json": False, "out": "json"}),
+        ("measure -o json", {"json": True, "host": ""}),
+        ("rehearse -ojson", {"json": True, "out": ""}),
         ("rehearse --output json", {"json": True, "out": ""}),
         ("matrix -o json", {"json": True, "job": ""}),
         ("doctor -o json", {"json": True, "context": ""}),

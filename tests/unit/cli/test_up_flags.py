@@ -113,3 +113,19 @@ def test_apply_runs_no_hook_for_deletion(
     (manifest,) = request_of(apply=[str(tmp_path)])["manifests"]
     assert "pre-install" in manifest.text
     assert "Job pre-delete" in capsys.readouterr().out
+
+
+def test_a_file_of_kubeadm_folds_what_holds_for_every_copy(
+    request_of: Request, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "kubeadm.yaml"
+    file.write_text(
+        "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\ndns: {imageTag: v1}\n"
+        "apiServer: {extraArgs: [{name: oidc-client-id, value: shop}]}\n"
+    )
+    request_of(config=str(file))
+    brief = capsys.readouterr().out
+    assert ("oidc-client-id" in brief, "imageTag" in brief) == (True, False)
+    assert "left out 1 setting that kubedrill chooses" in brief
+    request_of(config=str(file), verbose=True)
+    assert "imageTag" in capsys.readouterr().out

@@ -103,7 +103,7 @@ def explain_unplayable(event: Event, spec: ClusterSpec) -> str:
 
 
 def _design_cluster(plan: RehearsalPlan, *, kept: bool, say: Callable[[str], None]) -> Scenario:
-    pairs = cluster_settings.words(plan.settings.chosen_cluster_settings)
+    pairs = plan.settings.chosen_cluster_settings
     is_twin = bool(plan.settings.twin)
     if is_twin:
         chosen = settings = _read_twin(plan, pairs, say)
@@ -146,7 +146,8 @@ def _add_defaults(chosen: Mapping[str, Any], plan: RehearsalPlan, *, kept: bool)
     if plan.tests_controllers or not workers:
         arguments = {}
     zones = min(_MAX_ZONES, workers or control_planes)
-    return {**chosen, "workers": workers, "zones": zones, "extraArgs": arguments}
+    defaults = {"workers": workers, "zones": zones, "extraArgs": arguments}
+    return cluster_settings.merge(defaults, chosen)
 
 
 def _add_drills(needs: Scenario, plan: RehearsalPlan, *, keeps_timers: bool) -> Scenario:

@@ -29,6 +29,7 @@ from kubedrill.drill.judge.limits import FAILURES, LATENCY
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.results.run import Cell
 from kubedrill.drill.run import Scenario
+from kubedrill.drill.run.settings import read_pairs
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
 
@@ -286,7 +287,7 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     if is_for_controllers and not any(drill.controllers for drill in drills):
         unused.append(RunOmission("chosen", "", _NO_CONTROLLER_DRILL))
     # To ask for more nodes than the twin's source has is to accept them.
-    chosen_keys = settings.chosen_cluster_settings if settings.twin else ()
+    chosen_keys = read_pairs(settings.chosen_cluster_settings) if settings.twin else ()
     accepted = (*settings.accept, *shape.list_requested(chosen_keys, has_endpoint=False))
     limits = UserLimits(
         baseline=baseline,
@@ -342,10 +343,11 @@ def _read_versions(settings: Settings, needed: Installation) -> versions.Version
 
 def _find_chosen_version(settings: Settings) -> str:
     """Return the version of Kubernetes that the user or the twin sets; '' if neither does."""
-    if not (settings.kubernetes or settings.twin):
+    chosen = read_pairs(settings.chosen_cluster_settings)
+    if not ("kubernetes" in chosen or settings.twin):
         return ""
     twin = expand_home(settings.twin) if settings.twin else None
-    return spec_loader.load(twin, settings.chosen_cluster_settings).version()
+    return spec_loader.load(twin, chosen).version()
 
 
 def _plan_release_events(

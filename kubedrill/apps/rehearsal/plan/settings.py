@@ -8,7 +8,7 @@ from typing import Any
 
 from kubedrill.apps.rehearsal.plan import controller_settings
 from kubedrill.apps.rehearsal.plan.controller_settings import ControllerLimits, UserReaction
-from kubedrill.cluster.config import config_file, reach
+from kubedrill.cluster.config import cluster_flags, config_file, reach
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.manifests.sources.files import SETTINGS_FILE
 from kubedrill.drill.run.measure import duration
@@ -62,6 +62,13 @@ class Settings:
     kubernetes: str = ""
     control_planes: str = ""
     workers: str = ""
+    provider: str = ""
+    etcd: str = ""
+    zones: str = ""
+    ip_family: str = ""
+    hollow: str = ""
+    load_balancer: bool = False
+    setting: tuple[str, ...] = ()
     timeout: str = "3m"
     interval: str = "100ms"
     with_fixes: bool = False
@@ -104,14 +111,9 @@ class Settings:
             raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
 
     @property
-    def chosen_cluster_settings(self) -> dict[str, str]:
-        """The settings of a new cluster that the user has given, by their keys in its file."""
-        values = {
-            "kubernetes": self.kubernetes,
-            "controlPlanes": self.control_planes,
-            "workers": self.workers,
-        }
-        return {key: value for key, value in values.items() if value}
+    def chosen_cluster_settings(self) -> list[str]:
+        """The settings of a new cluster that the user has given, as words such as 'workers=3'."""
+        return cluster_flags.list_settings(vars(self))
 
 
 # The default of each field that the file can set.
@@ -123,6 +125,8 @@ _FIELDS_BY_KEY = {
     "withFixes": "with_fixes",
     "from": "from_",
     "controlPlanes": "control_planes",
+    "ipFamily": "ip_family",
+    "loadBalancer": "load_balancer",
     "releaseName": "release_name",
     "realRequests": "real_requests",
 }
@@ -134,6 +138,9 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     If the user names neither a file nor manifests, read the default file if it exists.
     """
     config = find_file(config, flags)
+    if config and expand_home(config).is_dir():
+        problem = f"--config of rehearse takes a {SETTINGS_FILE}, and {config} is a directory"
+        raise InvalidSpec(problem, todo=["for a saved twin, write: --twin DIRECTORY"])
     values = _read_file(expand_home(config)) if config else {}
     if flags.get("like") or flags.get("twin"):  # either flag replaces the file's twin
         values |= {"like": "", "twin": ""}

@@ -20,6 +20,7 @@ WHY_NO_SERVERS = "it names a server outside the cluster"
 WHY_NO_ADDRESSES = "kubedrill chooses addresses and ports"
 WHY_NO_IMAGES = "nodes run kubedrill's own images"
 WHY_NO_CERTIFICATES = "the cluster gets its own keys and certificates"
+WHY_NO_NAME = "--name names the cluster"
 WHY_NO_SECRETS = "it holds a secret"
 WHY_NO_PATHS = "nodes keep kubeadm's usual paths"
 WHY_NO_IPVS = "kubedrill cannot run IPVS, so kube-proxy uses iptables"
@@ -27,6 +28,8 @@ WHY_NO_IPVS = "kubedrill cannot run IPVS, so kube-proxy uses iptables"
 WITHHELD = "<left out>"
 _SERVER_OR_SECRET = "it names a server outside the cluster, or holds a secret"
 _SHARED_HOST = "nodes share the host's kernel, memory and disk"
+# These reasons hold for every copy of a cluster, and the user can do nothing about them.
+ROUTINE_REASONS = (WHY_NO_ADDRESSES, WHY_NO_IMAGES, WHY_NO_CERTIFICATES, WHY_NO_NAME, _SHARED_HOST)
 _WHY_NO_WEBHOOKS = "it belongs to a webhook, whose server the new cluster must not contact"
 # {pattern of a flag's or field's name, in lower case and without dashes: reason to leave it out}
 _REASONS_BY_NAME = {

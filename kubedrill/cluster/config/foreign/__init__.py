@@ -86,7 +86,7 @@ def _detect_tool(file: ConfigFile) -> str:
             f"{file.name} is not a file of kubedrill, kubeadm, kind, k3d or minikube",
             evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
             todo=[
-                "docs/coming-from-kind.md says what such a file contains",
+                "docs/reference/configuration.md says what such a file contains",
                 file_kinds.LIKE_FLAG_ADVICE,
             ],
         )

@@ -79,7 +79,7 @@ _UNSUPPORTED_REASONS = {
     "criSocket": "nodes run containerd",
     "dataDir": production.WHY_NO_PATHS,
     "extraEnvs": "variables may hold proxies and credentials",
-    "clusterName": "--name names the cluster",
+    "clusterName": production.WHY_NO_NAME,
 }
 # All field names, for suggestions after a typo.
 _KNOWN_FIELDS = [

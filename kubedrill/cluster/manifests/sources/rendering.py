@@ -105,6 +105,7 @@ def render_upgrade(
     Args:
         stored: the objects that the chart can look up.
     """
+    # Helm has --dry-run=server since 3.13.
     command = ["upgrade", "--dry-run=server", "--output=json"]
     release = json.loads(_dry_run(command, chart, namespace, stored, revision))
     texts = [release.get("manifest") or ""]

@@ -427,7 +427,7 @@ def _build_obstacle_error(
         headline = f"{host.context} lacks the image of nodes"
         todo = [
             "kubedrill build --pod-image node.tar",
-            "then load this file into each host: docs/nodes-as-pods.md",
+            "then load this file into each host: docs/reference/builds.md",
         ]
         is_hopeless = True  # no registry has the image, so a later pull cannot succeed
     else:

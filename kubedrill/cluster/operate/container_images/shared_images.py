@@ -5,7 +5,8 @@ the layers with tar, and each node gets snapshots that are symbolic links to the
 works only for plain layers: those that tar extracts exactly as containerd would.
 
 Links do not work for a pod with `hostUsers: false`. A node that gets such a pod first copies the
-layers to its own disk: see images/files/usr/local/sbin/kubedrill-own-layers.
+layers to its own disk: see images/files/usr/local/sbin/kubedrill-own-layers. And since
+no node has the layers' archives, `ctr images export` does not work for such an image.
 """
 
 import base64

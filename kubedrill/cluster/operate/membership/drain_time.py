@@ -11,7 +11,7 @@ from kubedrill.cluster.manifests.budgets import Budget
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.pods import grace_period
 
-# The seconds that are added to the estimate, and the highest limit. docs/faults.md states both.
+# The seconds that are added to the estimate, and the highest limit. The manual states both.
 _MARGIN_SECONDS = 120
 _MAX_SECONDS = 900
 # Seconds for a new pod to be scheduled and started, before its probes begin.

@@ -28,7 +28,8 @@ PORTS: Mapping[str, int] = {
 COMPONENTS: Sequence[str] = tuple(PORTS)
 # Label of the DaemonSets and their pods. Its value is the component's name.
 LABEL = "kubedrill.local/selfhosted"
-# Readiness gate of these pods. The checkpoint script sets it once the pod's own process responds.
+# Readiness gate of these pods. On a shared port, the old process may respond to the new pod's
+# probe. So the checkpoint script sets this gate once the pod's own process responds.
 GATE = "kubedrill.local/serves"
 # The flag that lets a second process listen on the same port.
 SHARE = "--permit-port-sharing=true"

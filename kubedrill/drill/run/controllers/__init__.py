@@ -1,6 +1,6 @@
 """Find out whether controllers work again after the control plane has failed.
 
-Start with `controller_check.py`. docs/why-watches-go-deaf.md explains the method.
+Start with `controller_check.py`. docs/guides/operator.md explains the method.
 
 A "habit" is a watch or a periodic list that a pod kept up before the fault. The pod, or its
 replacement, must resume it afterwards; a pod that never does is "deaf". A "wait" is a one-off

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from kubedrill.cluster.config import cluster_flags
 from kubedrill.drill.report.summary import stored
 from kubedrill.drill.results.run import Run
 from kubedrill.system.masking.masks import SECRETS
@@ -37,14 +38,11 @@ HARMLESS_FLAGS = (
     "context",
     "kubeconfig",
     "from_checkpoint",
-    "provider",
     "config",
-    "like",
-    "setting",
+    *cluster_flags.FLAGS,
     "image",
     "pull_secret",
     "allow",
-    "reach",
     # Faults and measurements.
     "apply",
     "target",
@@ -73,9 +71,6 @@ HARMLESS_FLAGS = (
     "baseline",
     "namespace",
     "event",
-    "workers",
-    "control_planes",
-    "kubernetes",
     "twin",
     "timeout",
     "interval",

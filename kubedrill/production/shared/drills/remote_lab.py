@@ -131,7 +131,7 @@ class RemoteLab(Lab):
             self.say(
                 f"nodes cannot pull {self._foreign.image}; "
                 "push it to a registry of theirs, then name it with --image: "
-                "kubedrill build --image REGISTRY/PATH:TAG"
+                "kubedrill build --probe-image REGISTRY/PATH:TAG"
             )
         return pods
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# build.sh DIRECTORY: build the controllers of the table in docs/test-an-operator.md, on Debian 12.
+# build.sh DIRECTORY: build a controller on each library that controller_advice.py knows, on Debian 12.
 # DIRECTORY/app then belongs at /app of the image of ../shapes, with the entry point /app/start.sh.
 set -eu
 here=$(realpath "$(dirname "$0")")

@@ -1,5 +1,6 @@
 """A cluster kept and put back: names, what is refused, and that it runs again whatever happened."""
 
+import json
 from dataclasses import replace
 from typing import cast
 
@@ -106,6 +107,8 @@ class TestCheckpoints:
         capsys.readouterr()
         operations.checkpoint(Console(), None, "lab", listing=True, remove="")
         assert capsys.readouterr().out.splitlines()[1].split()[0::3] == ["clean", "6"]
+        operations.checkpoint(Console(), None, "lab", listing=True, remove="", as_json=True)
+        assert json.loads(capsys.readouterr().out)["checkpoints"][0]["name"] == "clean"
         operations.checkpoint(Console(), None, "lab", listing=False, remove="clean")
         for task in (
             lambda: operations.checkpoint(Console(), None, "lab", listing=False, remove="clean"),

@@ -17,7 +17,7 @@ from source_cluster import SourceCluster
 
 from kubedrill.cli.commands import host, matrix
 from kubedrill.cli.commands import scenario as scenario_command
-from kubedrill.cli.declaration import CLUSTER_SECTION, OTHER_CLUSTER_SECTION
+from kubedrill.cli.declaration import CLUSTER_SECTION, DrillSection
 from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.cli.own_night import flags, jobs
 from kubedrill.cli.task import CommandTask
@@ -102,7 +102,7 @@ def add_flag(name: str, section: str) -> CommandTask:
     def body(*_: Any, **__: Any) -> None: ...
 
     signature = inspect.signature(scenario.body)
-    parameter = inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD, default="")
+    parameter = inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default="")
     body.__signature__ = signature.replace(parameters=[*signature.parameters.values(), parameter])
     sections = dict(scenario.declaration.sections)
     sections[section] = [*sections[section], name]
@@ -165,7 +165,7 @@ class TestFlags:
         assert job.groups[0].request.command_line.flags["new_flag"] == "x"
         assert flags.build_schema(task)["properties"]["new-flag"]["description"] == "a new flag"
 
-    @pytest.mark.parametrize("section", [CLUSTER_SECTION, OTHER_CLUSTER_SECTION])
+    @pytest.mark.parametrize("section", [CLUSTER_SECTION, DrillSection.OTHER_CLUSTER])
     def test_a_new_flag_that_chooses_a_cluster_is_refused(self, section: str) -> None:
         task = add_flag("adopt", section)
         with pytest.raises(InvalidSpec, match="a night takes no 'adopt'"):
@@ -291,7 +291,7 @@ class TestMistakes:
             ("drills:\n drain:\n drain:", "the key 'drain' appears twice"),
             ("drills:\n\tdrain:", "line 2: indent with spaces"),
             ("drills:\n drain:\n  withn: x", "line 3: there is no key 'withn'"),
-            ("drills:\n drain:\n  workers: 3", "line 3: 'workers' is a cluster setting"),
+            ("drills:\n drain:\n  proxyMode: none", "line 3: 'proxyMode' is a cluster setting"),
             ("drills:\n drain:\n  slow: maybe", "line 3: slow takes true or false"),
             ("drills:\n maintenance:\n  runbook:", "line 3: runbook has no value"),
             ("drills:\n drain:\n  header:\n  - A: b", "line 4: header takes a text"),
@@ -315,6 +315,10 @@ class TestMistakes:
             (
                 "axes: {proxy-mode: [iptables]}\ndrills:\n drain:\n  setting: proxyMode=nftables",
                 "line 4: proxyMode is both set and an axis",
+            ),
+            (
+                "axes: {controlPlanes: [1]}\ndrills:\n drain:\n  control-planes: 3",
+                "line 4: controlPlanes is both set and an axis",
             ),
             (
                 "axes: {controlPlanes: [1]}\ndrills:\n drain:\n ha-failover:",
@@ -479,7 +483,7 @@ class TestForms:
         for entry in ({"withn": "x"}, {"keep": True}, {"slow": "x"}, {"runbook": ["a", "b"]}):
             assert not validator.is_valid({"drills": {"drain": entry}})
 
-    @pytest.mark.parametrize("page", ["README.md", "README.zh-CN.md", "docs/nightly.md"])
+    @pytest.mark.parametrize("page", ["README.md", "README.zh-CN.md", "docs/guides/nights.md"])
     def test_the_files_in_the_manual_have_the_right_form(self, page: str) -> None:
         text = (paths.repository() / page).read_text().split("```yaml\n")[1].split("```")[0]
         file = drill_file.read(write(text), flags.list_flags(scenario), os.environ)

@@ -408,6 +408,16 @@ def test_a_report_is_found_wherever_it_lies(
     assert capsys.readouterr().out.strip().endswith("job/20261127-020000-hello/index.html")
 
 
+def test_a_report_as_json(state: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    folder = state / "runs" / "20261221-103406-ha-failover"
+    folder.mkdir(parents=True)
+    run_files.save(report_demo.failover()[0], folder)
+    (folder / "index.html").write_text("the page")
+    drills.print_json(Console(), "", again=False)
+    (entry,) = json.loads(capsys.readouterr().out)["drills"]
+    assert (entry["page"], entry["report"]["drill"]) == (str(folder / "index.html"), "ha-failover")
+
+
 def test_a_report_is_found_by_the_whole_name_of_its_drill(
     state: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -163,7 +163,7 @@ def test_an_image_that_no_node_can_pull_is_reported_once_with_what_helps(make: M
     assert [there.pods("hello") for _ in range(3)] == [(pod,)] * 3
     (step,) = there._narrator.steps
     assert "nodes cannot pull registry.example/hello:1" in step.text
-    assert "kubedrill build --image" in step.text
+    assert "kubedrill build --probe-image" in step.text
 
 
 def test_nobody_is_advised_to_remove_what_others_need(make: Make) -> None:
