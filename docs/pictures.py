@@ -3,7 +3,8 @@
     python docs/pictures.py                  run two drills and a rehearsal, and take their pictures
     python docs/pictures.py RUN_DIRECTORY    take the picture of a report again, from a stored run
 
-The picture of a comparison needs its directory. compare-settings.md names the command.
+The picture of a comparison needs its directory. It is from
+`scenario endpoint-failover --compare endpoint=kubeadm,keepalived`.
 
 Run it in the root of a checkout.
 """
@@ -47,7 +48,7 @@ def main() -> None:
             kubedrill("up", "--control-planes", "3", "--name", NAME)
             failover = run_failover(chrome)
             kubedrill("down", "--name", NAME)
-            kubedrill("up", "--name", NAME)  # the cluster of the quick start
+            kubedrill("up", "--name", NAME)  # the cluster of start/first-drill.md
             drain = run_drain()
         finally:
             kubedrill("down", "--name", NAME)
@@ -91,7 +92,7 @@ def shows_lost_quorum(text: str) -> bool:
 
 
 def run_drain() -> Path:
-    """Run the failing drill of the quick start."""
+    """Run the failing drill of start/first-drill.md."""
     node = cluster.attach(cluster.local_platform(Console()).provider, NAME).node("control-plane-1")
     container = ["--image=kubedrill.local/hello:1", "--port=8080"]
     for words in (
@@ -104,7 +105,7 @@ def run_drain() -> Path:
 
 
 def run_rehearsal() -> Path:
-    """Run the rehearsal of the README, which creates a cluster of its own."""
+    """Run the rehearsal of guides/application.md, which creates a cluster of its own."""
     return keep_run("rehearse", "rehearse", "--chart", "examples/web", "--event", "drain")
 
 

@@ -1,5 +1,5 @@
 # A night of three drills. Try it: kubedrill matrix --config examples/drills.yaml --run
-# Paths are relative to this file. docs/nightly-reference.md explains the keys.
+# Paths are relative to this file. docs/reference/configuration.md explains the keys.
 
 # To run all drills on a twin of production, save one: kubedrill up --like production --save twin
 # config: twin

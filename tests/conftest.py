@@ -179,7 +179,7 @@ def _nothing_is_masked() -> None:
 
 @pytest.fixture
 def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
-    """Compare a text with tests/data/golden/NAME;
+    """Compare a text with tests/data/golden/NAME, or with the file of an absolute path;
     `pytest --update-golden` writes that file instead.
     """
 

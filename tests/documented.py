@@ -5,23 +5,10 @@ from itertools import takewhile
 from pathlib import Path
 
 from kubedrill.cluster.config.spec import ClusterSpec
-from kubedrill.drill.run import discovery
 from kubedrill.system import paths
 
 DOCS = paths.repository() / "docs"
-
-
-def drills_table() -> list[str]:
-    """A row for each drill: its name, title and cluster from the code,
-    and its seconds from the manual.
-    """
-    page = (DOCS / "drills.md").read_text()
-    seconds = dict(re.findall(r"^\| `(.+?)` \| .* \| (\d+) \|", page, flags=re.MULTILINE))
-    rows = []
-    for drill in discovery.drills(paths.repository() / "scenarios"):
-        took = seconds.get(drill.name, "-")
-        rows.append(f"| `{drill.name}` | {drill.title} | {took} | {discovery.needs(drill)} |")
-    return rows
+CONTRIBUTING = paths.repository() / "CONTRIBUTING.md"
 
 
 def configuration_keys() -> list[str]:

@@ -1,4 +1,4 @@
-"""A drill of your own, which ../drills.yaml runs. docs/writing-a-drill.md explains it."""
+"""A drill of your own, which ../drills.yaml runs. docs/guides/write-a-drill.md explains it."""
 
 from kubedrill.api import NODE_PORT_PROBE, Drain, Lab, scenario, workload
 

@@ -227,10 +227,7 @@ def test_other_runners_stay_unchanged(tmp_path: Path, runner: str, has_profile: 
 
 
 def recipe() -> str:
-    """Return the manual's workflow."""
-    page = (paths.repository() / "docs" / "rehearse-in-ci.md").read_text()
-    blocks = re.findall(r"```yaml\n(.*?)```", page, flags=re.DOTALL)
-    return str(next(block for block in blocks if "OWNER/kubedrill@COMMIT" in block))
+    return (paths.repository() / "examples/ci/github-rehearse.yml").read_text()
 
 
 def test_the_recipe_is_a_valid_workflow(actionlint: Path, tmp_path: Path) -> None:

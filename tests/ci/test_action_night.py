@@ -1,6 +1,5 @@
 """The manual's workflow for a night, through all steps of action.yml, with a fake of kubedrill."""
 
-import re
 import runpy
 import sys
 from pathlib import Path
@@ -13,9 +12,7 @@ from night_world import run_part, with_report
 
 from kubedrill.system import paths, shell
 
-PAGE = (paths.repository() / "docs" / "nightly.md").read_text()
-BLOCKS = re.findall(r"```yaml\n(.*?)```", PAGE, flags=re.DOTALL)
-(RECIPE,) = [block for block in BLOCKS if "OWNER/kubedrill@COMMIT" in block]
+RECIPE = (paths.repository() / "examples/ci/github-night.yml").read_text()
 WORKFLOW = yaml.safe_load(RECIPE)
 SHARDS = WORKFLOW["jobs"]["drills"]["strategy"]["matrix"]["shard"]
 SECRET = "p$ss 'word"

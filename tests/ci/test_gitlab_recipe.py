@@ -13,16 +13,8 @@ from night_world import run_part
 from kubedrill.cluster.nodes.docker.sdk import logins
 from kubedrill.system import paths, shell
 
-
-def read_recipe(page: str) -> str:
-    text = (paths.repository() / "docs" / page).read_text()
-    blocks = re.findall(r"```yaml\n(.*?)```", text, flags=re.DOTALL)
-    (recipe,) = [block for block in blocks if "dind" in block]
-    return str(recipe)
-
-
-RECIPE = read_recipe("rehearse-in-ci.md")
-NIGHT_RECIPE = read_recipe("nightly.md")
+RECIPE = (paths.repository() / "examples/ci/gitlab-rehearse.yml").read_text()
+NIGHT_RECIPE = (paths.repository() / "examples/ci/gitlab-night.yml").read_text()
 JOB = yaml.safe_load(RECIPE)["rehearse"]
 REGISTRY = "registry.example:5050"
 KUBEDRILL = str(Path(sys.executable).with_name("kubedrill"))

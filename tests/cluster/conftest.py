@@ -31,7 +31,7 @@ def place(console: Console) -> Platform:
 def fast_vms() -> None:
     """VMs that are as fast as real hardware: with KVM, or by the clock of tests/vms/slowed.py."""
     if not (speed.clock_slowdown() or facts.kvm().works):
-        pytest.skip("emulated VMs need a slowed clock for this test: see docs/contributing.md")
+        pytest.skip("emulated VMs need a slowed clock for this test: see CONTRIBUTING.md")
 
 
 @pytest.fixture(scope="module")

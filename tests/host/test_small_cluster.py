@@ -108,7 +108,7 @@ def test_the_host_is_ordinary(lab: Lab) -> None:
 
 
 def test_sysctls_of_the_host_are_unchanged(lab: Lab) -> None:
-    """Except for the inotify limits, which nodes raise, as docs/your-machine.md says."""
+    """Except for the inotify limits, which nodes raise, as docs/start/install.md says."""
     assert lab.sysctls["vm.overcommit_memory"] != "1", "a kubelet would have nothing to change"
     assert [
         one for one in sysctls.changed(lab.sysctls, read_sysctls(lab.host)) if "inotify" not in one

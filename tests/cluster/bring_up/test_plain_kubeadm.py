@@ -1,4 +1,4 @@
-"""A cluster of `up` differs from plain kubeadm's only in what docs/how-it-works.md lists."""
+"""A cluster of `up` differs from plain kubeadm's only in what CONTRIBUTING.md lists."""
 
 import os
 from collections.abc import Callable

@@ -19,7 +19,7 @@ from kubedrill.system.shell import Result
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FILE = paths.repository() / "tests" / "data" / "twin" / "audited" / "cluster.yaml"
 SPEC = spec_loader.load(FILE, {}).as_settings()
-# The permissions that docs/test-your-settings.md names, but for the optional ones.
+# The permissions that docs/reference/your-files.md names, but for the optional ones.
 ROLES = (
     "clusterrole reader --verb=list --resource=nodes,daemonsets,"
     "deployments,statefulsets,services,pods,poddisruptionbudgets",

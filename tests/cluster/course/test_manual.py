@@ -15,48 +15,51 @@ from manual import APPLICATION, commands, followed
 from verdicts import demand
 
 from kubedrill.cluster.images.compiled import components
-from kubedrill.cluster.operate import down
-from kubedrill.cluster.operate.cluster import Cluster, Platform
+from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.results import run_files
-from kubedrill.system import paths, shell
-from kubedrill.system.terminal.console import Console
+from kubedrill.system import shell
 from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
-README = (paths.repository() / "README.md").read_text()
 EXAMPLES = re.findall(
-    r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL
+    r"```python\n(.*?)```", (DOCS / "guides/write-a-drill.md").read_text(), flags=re.DOTALL
 )
-DRILLS = [code for code in EXAMPLES if "@scenario" in code]
+SHOP = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: shop}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata: {labels: {app: shop}}
+    spec:
+      containers:
+        - name: shop
+          image: shop:dev
+          env: [{name: HELLO_LINGER, value: 5s}]
+          readinessProbe: {httpGet: {path: /healthz, port: 8080}, periodSeconds: 1}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: shop}
+spec: {selector: {app: shop}, ports: [{port: 8080}]}
+"""
 # The page's file publishes port 8080, which a user of this host may have taken.
 HOST_PORT = 38082
 (_FILE,) = re.findall(r"```yaml\n(.*?)```", APPLICATION, flags=re.DOTALL)
 SPEC = {**yaml.safe_load(_FILE.replace("8080", str(HOST_PORT))), "workers": 2}
-EVERY_DAY = re.findall(
-    r"^\| `([^`]+)` \|", README[README.index("## Every day") :], flags=re.MULTILINE
-)
-# Other tests follow these: drills, and the end of a cluster.
-ELSEWHERE = ("kubedrill scenario ha-failover", "kubedrill down")
 
 
-@pytest.mark.parametrize("command", [one for one in EVERY_DAY if one not in ELSEWHERE])
-def test_every_day(
-    lab: Cluster, place: Platform, console: Console, command: str, tmp_path: Path
-) -> None:
-    own = f"ha-{os.getpid()}"
-    try:
-        assert followed(
-            lab.spec.name, command.replace("kubedrill up", f"kubedrill up --name {own}"), tmp_path
-        )
-    finally:
-        down.down(place.provider, own, console)
+def _write_dockerfile(directory: Path) -> None:
+    program = components.build("kubedrill", components.go_version(), print) / "hello"
+    shutil.copy(program, directory)
+    (directory / "Dockerfile").write_text('FROM scratch\nCOPY hello /\nENTRYPOINT ["/hello"]\n')
 
 
 def test_your_application(lab: Cluster, tmp_path: Path) -> None:
     name = lab.spec.name
-    program = components.build("kubedrill", components.go_version(), print) / "hello"
-    shutil.copy(program, tmp_path)
-    (tmp_path / "Dockerfile").write_text('FROM scratch\nCOPY hello /\nENTRYPOINT ["/hello"]\n')
+    _write_dockerfile(tmp_path)
     steps = (*commands("Deploy a web server"), *commands("Load your own image"))
     try:
         outputs = [followed(name, step, tmp_path) for step in steps]
@@ -97,12 +100,22 @@ def _answers(url: str) -> None:
     )
 
 
-@pytest.mark.parametrize("code", DRILLS, ids=["the first drill", "a fault of one's own"])
+@pytest.mark.parametrize(
+    "code", EXAMPLES, ids=["the first drill", "an image of one's own", "a fault of one's own"]
+)
 def test_a_drill_of_the_manual(lab: Cluster, code: str, tmp_path: Path) -> None:
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios" / "mine.py").write_text(code)
     (name,) = re.findall(r"@scenario.*\ndef (\w+)", code)
     drill = f"kubedrill scenario {name.replace('_', '-')} --name {lab.spec.name}"
-    output = followed(lab.spec.name, drill, tmp_path)
+    (tmp_path / "shop.yaml").write_text(SHOP)
+    _write_dockerfile(tmp_path)
+    image = f"shop:{os.getpid()}"  # the user may have a shop:dev
+    for file in (tmp_path / "shop.yaml", tmp_path / "scenarios" / "mine.py"):
+        file.write_text(file.read_text().replace("shop:dev", image))
+    try:
+        output = followed(lab.spec.name, f"docker build --tag {image} . && {drill}", tmp_path)
+    finally:
+        shell.run(["docker", "image", "rm", image], check=False)
     (report,) = re.findall(r"^report: (.+)/index.html$", output, flags=re.MULTILINE)
     demand(run_files.load(Path(report)), "passed")

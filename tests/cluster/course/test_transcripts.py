@@ -1,4 +1,4 @@
-"""The commands of the README and of the quick start print what these pages show."""
+"""The commands of the README and of the first drill print what these pages show."""
 
 import os
 import re
@@ -22,14 +22,13 @@ ROOT = paths.repository()
 # Seconds for one command. The longest takes about two minutes on an idle machine.
 PATIENCE = 900
 EXPORT = "export KUBEDRILL_NAME="
-README_DRILL = "kubedrill scenario ha-failover"
-DRILLS = ("kubedrill scenario", "kubedrill rehearse")
+DRILLS = ("kubedrill scenario", "invoke scenario")
 
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A new user's directory, with the examples of a clone. The course has no progress yet."""
-    (tmp_path / "examples").symlink_to(ROOT / "examples")
+    """A new user's directory, in which `invoke` works as in a clone."""
+    (tmp_path / "tasks.py").symlink_to(ROOT / "tasks.py")
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / ".local" / "state"))
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / ".kube" / "config"))
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
@@ -40,22 +39,21 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.parametrize(
-    "page", ["README.md", "docs/quick-start.md"], ids=["readme", "quick-start"]
+    "page", ["README.md", "docs/start/first-drill.md"], ids=["readme", "quick-start"]
 )
 def test_a_page(page: str, home: Path, place: Platform, console: Console) -> None:
     steps = transcripts.steps((ROOT / page).read_text())
     # The user may have clusters with the page's names, and the test ends by deleting them.
-    names = {shown: f"{shown}{os.getpid()}" for shown in ("demo", "lab")}
+    names = {shown: f"{shown}{os.getpid()}" for shown in ("demo", "ha", "lab")}
     default = names["lab"]
     try:
         for step in steps:
-            command = re.sub(r"\b(demo|lab)\b", lambda found: names[found[0]], step.command)
+            command = re.sub(
+                r"\b(demo|ha|lab)(?![\w-])", lambda found: names[found[0]], step.command
+            )
             if command.startswith(EXPORT):
                 default = command.removeprefix(EXPORT)
-            cluster = default
-            if command == README_DRILL:  # its reader has no cluster that fits, but this user may
-                command, cluster = f"{command} --fresh", ""
-            output = _follow(command, cluster, home, _status(step))
+            output = _follow(command, default, home, _status(step))
             for shown, name in names.items():
                 output = output.replace(name, shown)
             real = f"$ {step.command}\n{output}"
@@ -70,7 +68,7 @@ def test_a_page(page: str, home: Path, place: Platform, console: Console) -> Non
 
 
 def _status(step: transcripts.Step) -> int:
-    """Return 1 for a failed drill and for a checkup, which has findings on both pages; else 0."""
+    """Return 1 for a failed drill and for a checkup, which has findings; else 0."""
     fails = any(line.startswith("FAILED") for line in step.shown)
     return int(fails or step.command.startswith("kubedrill checkup"))
 

@@ -76,7 +76,7 @@ def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
         f"--filename={shop.FOLDER / 'shop.yaml'}",
         ("--event=node-failure", "--event=dependency"),
     )
-    manual = (DOCS / "rehearse-reference.md").read_text()
+    manual = (DOCS / "reference/rehearse.md").read_text()
     (client,) = re.findall(
         r"```yaml\n(filename: shop.yaml\nclients:.*?)```", manual, flags=re.DOTALL
     )

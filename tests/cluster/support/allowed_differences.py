@@ -1,4 +1,4 @@
-"""How a cluster of `up` may differ from plain kubeadm's, for each row of docs/how-it-works.md."""
+"""How a cluster of `up` may differ from plain kubeadm's, for each row of CONTRIBUTING.md."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

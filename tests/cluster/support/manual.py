@@ -9,7 +9,7 @@ from documented import DOCS
 
 from kubedrill.system import paths, shell
 
-APPLICATION = (DOCS / "run-your-application.md").read_text()
+APPLICATION = (DOCS / "guides/local-clusters.md").read_text()
 
 
 def commands(title: str) -> list[str]:

@@ -1,7 +1,6 @@
 """A user of a cluster who has a kubeconfig with a token, and rights in one namespace."""
 
 import contextlib
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -45,8 +44,7 @@ def by_token(lab: Cluster, folder: Path) -> Login:
 
 def _rights() -> list[dict[str, object]]:
     """The role that the manual gives to a user who measures."""
-    manual = (paths.repository() / "docs" / "other-clusters-reference.md").read_text()
-    (role,) = re.findall(r"```yaml\n(.*?)```", manual, flags=re.DOTALL)
+    role = (paths.repository() / "examples/measure-role.yaml").read_text()
     level = {"pod-security.kubernetes.io/enforce": "restricted"}
     return [
         {

@@ -25,7 +25,7 @@ def read_fake_cluster(
 
 
 def test_the_manual_lists_the_allowed_differences() -> None:
-    rows = documented.table(documented.DOCS / "how-it-works.md", "difference")
+    rows = documented.table(documented.CONTRIBUTING, "difference")
     cells = [[cell.strip() for cell in row.strip("|").split("|")] for row in rows]
     assert [difference for difference, reason in cells if reason] == list(ALLOWED)
     assert all(ALLOWED.values())

@@ -6,7 +6,7 @@ from documented import DOCS
 
 from kubedrill import api
 
-PAGES = ("writing-a-drill.md", "drill-api-reference.md", "faults.md")
+PAGES = ("guides/write-a-drill.md", "reference/drill-api.md")
 # Users have copies of the shipped drills that use these names. Add none.
 ONLY_IN_DRILLS = """
     API_PORT AgentsCheck ApiUnavailable CheckResult Cluster Console Container Direction Docker

@@ -9,10 +9,9 @@ from pathlib import Path
 import documented
 import pytest
 from command_lines import COMMANDS
-from documented import DOCS
+from documented import CONTRIBUTING, DOCS
 
 from kubedrill import api
-from kubedrill.apps.checkup.rules import RULES
 from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.cli import drill_themes
 from kubedrill.cluster.kubeadm.bringup import BringUp
@@ -21,7 +20,11 @@ from kubedrill.system import paths
 
 ROOT = paths.repository()
 README = ROOT / "README.md"
-PAGES = [README, ROOT / "ARCHITECTURE.md", *sorted(DOCS.glob("*.md"))]
+MANUAL = sorted(DOCS.rglob("*.md"))
+PAGES = [README, ROOT / "ARCHITECTURE.md", CONTRIBUTING, *MANUAL]
+OTHER_PAGES = [ROOT / "README.zh-CN.md", ROOT / "CHANGELOG.md"]
+# Comments also name the pages of other projects, which lie deeper or follow "its".
+_PAGE_PATH = r"(?<![\w/])(?<!its )docs/(?:\w+/)?[\w-]+\.md"
 # What else may follow the program's name: a placeholder, flags, and commands of other tools.
 NO_TASKS = (
     "COMMAND",
@@ -34,22 +37,14 @@ NO_TASKS = (
 )
 
 
-def test_drills() -> None:
-    written = chain(*documented.tables(DOCS / "drills.md", "drill"))
-    assert sorted(written) == sorted(documented.drills_table())
-
-
-def test_the_list_of_drills_has_the_themes_and_seconds_of_the_manual() -> None:
-    written = {}
-    for section in (DOCS / "drills.md").read_text().split("\n## ")[1:]:
-        rows = re.findall(r"^\| `(.+?)` \| .* \| (\d+) \|", section, flags=re.MULTILINE)
-        written[section.splitlines()[0]] = {name: int(seconds) for name, seconds in rows}
-    assert written == drill_themes.DRILL_SECONDS_BY_THEME
-    assert sum(map(len, written.values())) == len(documented.drills_table())
+def test_each_drill_has_a_theme() -> None:
+    themed = chain(*drill_themes.DRILL_SECONDS_BY_THEME.values())
+    assert sorted(themed) == sorted(drill.name for drill in discovery.drills(ROOT / "scenarios"))
 
 
 def test_faults() -> None:
-    first_cells = [row.split(" | ")[0] for row in documented.table(DOCS / "faults.md", "fault")]
+    rows = documented.table(DOCS / "reference/drill-api.md", "fault")
+    first_cells = [row.split(" | ")[0] for row in rows]
     faults = {
         getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")
     }
@@ -60,15 +55,13 @@ def test_faults() -> None:
     }
 
 
-def test_rules_and_events() -> None:
-    rules = chain(*documented.tables(DOCS / "checkup-reference.md", "rule | severity"))
-    events = documented.table(DOCS / "rehearse-reference.md", "`--event`")
-    first_cells = " ".join(row.split(" | ")[0] for row in (*rules, *events))
-    assert set(re.findall(r"`(.*?)`", first_cells)) == {*RULES, *EVENTS}
+def test_events() -> None:
+    rows = documented.table(DOCS / "reference/rehearse.md", "`--event`")
+    assert {row.split("`")[1] for row in rows} == set(EVENTS)
 
 
 def test_configuration_keys() -> None:
-    written = documented.table(DOCS / "configuration.md", "key")
+    written = documented.table(DOCS / "reference/configuration.md", "key")
     assert sorted(row.split("`")[1] for row in written) == sorted(documented.configuration_keys())
 
 
@@ -89,7 +82,7 @@ def test_commands_are_tasks_and_drills(page: Path) -> None:
             assert words[0] in drills, command
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [*PAGES, *OTHER_PAGES], ids=lambda page: page.name)
 def test_links_lead_somewhere(page: Path) -> None:
     for link in documented.links(page.read_text()):
         file, _, part = link.partition("#")
@@ -103,7 +96,14 @@ def test_links_lead_somewhere(page: Path) -> None:
 
 def test_the_readme_names_every_page() -> None:
     text = README.read_text()
-    assert {f"docs/{page.name}" for page in DOCS.glob("*.md")} <= set(documented.links(text))
+    assert {str(page.relative_to(ROOT)) for page in MANUAL} <= set(documented.links(text))
+
+
+def test_pages_that_messages_and_examples_name_are_there() -> None:
+    files = [*ROOT.glob("kubedrill/**/*.py"), *ROOT.glob("examples/**/*.*ml"), ROOT / "action.yml"]
+    named = {page for file in files for page in re.findall(_PAGE_PATH, file.read_text())}
+    assert len(named) > 5
+    assert [page for page in named if not (ROOT / page).exists()] == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
@@ -119,12 +119,12 @@ def test_no_cell_of_a_table_is_a_paragraph(page: Path) -> None:
 
 def test_the_drills_of_the_manual_are_drills(tmp_path: Path) -> None:
     blocks = re.findall(
-        r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL
+        r"```python\n(.*?)```", (DOCS / "guides/write-a-drill.md").read_text(), flags=re.DOTALL
     )
     for number, code in enumerate(blocks):
         (tmp_path / f"mine_{number}.py").write_text(code)
     found = {drill.name: drill.needs["workers"] for drill in discovery.drills(tmp_path)}
-    assert found == {"empty-a-worker": 2, "frozen-proxy": 1}
+    assert found == {"empty-a-worker": 2, "drain-the-shop": 2, "frozen-proxy": 1}
 
 
 def test_files_that_modules_name_are_there() -> None:
@@ -138,7 +138,7 @@ def test_files_that_modules_name_are_there() -> None:
             assert any(f"/{file}".endswith(f"/{named}") for file in here), f"{module}: {named}"
 
 
-@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "docs/contributing.md"])
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md"])
 def test_paths_that_contributors_read_are_there(page: str) -> None:
     wings = "|".join(init.parent.name for init in ROOT.glob("kubedrill/*/__init__.py"))
     named = re.findall(rf"`((?:{wings})/[\w/.]+)`", (ROOT / page).read_text())
@@ -149,14 +149,15 @@ def test_paths_that_contributors_read_are_there(page: str) -> None:
 def test_the_steps_of_up_have_the_names_of_the_code() -> None:
     steps = object.__new__(BringUp).steps()
     waits = [step.after.__name__.partition("_await_")[2].replace("_", " ") for step in steps]
-    rows = documented.table(DOCS / "how-it-works.md", "step")
+    rows = documented.table(CONTRIBUTING, "step")
     written = [tuple(cell.strip() for cell in row.lstrip("|").split("|")[:2]) for row in rows]
     assert written == [(step.name, wait) for step, wait in zip(steps, waits, strict=True)]
 
 
 def test_the_manual_is_short_and_wrapped() -> None:
-    text = "".join(page.read_text() for page in (README, *DOCS.glob("*.md")))
-    assert len(text.split()) <= 57_000
+    text = "".join(page.read_text() for page in (README, *MANUAL))
+    assert len(text.split()) <= 30_000
+    assert len(MANUAL) <= 25
     lines = re.sub(r"(?s)```.*?```", "", text).splitlines()
     assert [
         line for line in lines if len(line) > 120 and not line.startswith(("|", "    ", "!["))

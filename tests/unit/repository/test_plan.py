@@ -16,7 +16,7 @@ pytest_plugins = ["pytester"]
 ROOT = paths.repository()
 # Seconds for a slice. A longer turn is a slice by itself.
 SLICE_BUDGET = 20 * 60
-# Tests that take too long for CI. docs/contributing.md has their commands.
+# Tests that take too long for CI. CONTRIBUTING.md has their commands.
 ELSEWHERE = ("host/", "cilium/", "test_vms", "contract/*[vagrant")
 
 

@@ -48,9 +48,8 @@ def test_the_translation_is_in_step() -> None:
 
 def test_it_is_compared_with_something() -> None:
     found = readmes.sections(ORIGINAL.read_text())
-    assert len(found) > 5
-    assert sum(len(one.rows) for one in found) > 4
-    assert sum(len(one.cells) for one in found) > 1
+    assert len(found) > 3
+    assert sum(len(one.figures) for one in found) > 4
     assert sum(len(one.code) for one in found) > 4
     assert sum(len(one.commands) for one in found) > 3
 

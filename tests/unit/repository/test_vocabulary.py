@@ -76,7 +76,7 @@ def _texts() -> Iterator[tuple[Path, str]]:
         yield from ((file, text) for text in _values(tomllib.loads(file.read_text())))
     for file in (ROOT / "kubedrill").rglob("*.html"):
         yield file, re.sub(r"\{[{%#].*?[}%#]\}|<.*?>", " ", file.read_text(), flags=re.DOTALL)
-    for file in [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]:
+    for file in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]:
         yield from ((file, re.sub(r"`[^`]*`", "", line)) for line in file.read_text().splitlines())
 
 

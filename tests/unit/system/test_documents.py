@@ -311,7 +311,7 @@ def test_an_error_names_what_pasting_has_done(text: str, cause: str) -> None:
 
 
 def test_the_manual_has_each_limit() -> None:
-    manual = (paths.repository() / "docs/commands.md").read_text()
+    manual = (paths.repository() / "docs/reference/commands.md").read_text()
     for kind in (limits.MANIFESTS, limits.KUBECONFIG, limits.SETTINGS):
         assert f"| {kind.max_bytes >> 20} MiB | {kind.max_values:,} | {kind.max_depth} |" in manual
     assert f"| {limits.LOAD_BALANCER.max_bytes >> 10} KiB |" in manual

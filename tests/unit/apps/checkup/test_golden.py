@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 import yaml
+from documented import DOCS
 
 import kubedrill
 from kubedrill.apps.checkup import rules
@@ -80,3 +81,14 @@ def test_the_samples_trigger_every_rule(checkup: Checkup) -> None:
         f"add objects that trigger {missing} to files.yaml or cluster.yaml in {SAMPLES}, "
         f"then run: pytest {__file__} --update-golden"
     )
+
+
+def test_the_manual_has_the_table_of_rules(golden: Golden) -> None:
+    page = DOCS / "reference" / "checkup.md"
+    head = "| rule | severity | what it finds | the patch |\n|---|---|---|---|\n"
+    before, _, rest = page.read_text().partition(head)
+    rows = [
+        f"| `{rule.name}` | {rule.severity} | {rule.about} | {rule.fix} |\n"
+        for rule in rules.RULES.values()
+    ]
+    golden(str(page), before + head + "".join(rows) + rest[rest.index("\n`refused`") :])

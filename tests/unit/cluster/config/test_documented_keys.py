@@ -83,7 +83,7 @@ NO_VALUES = {"/readyz", "image", "zone-a", "zone-b"}
 
 def table() -> dict[str, str]:
     """Return the rest of each row, by its key."""
-    text = (paths.repository() / "docs" / "configuration.md").read_text()
+    text = (paths.repository() / "docs/reference/configuration.md").read_text()
     rows = text.partition("| key | default | meaning |\n")[2].partition("\n\n")[0]
     return dict(re.findall(r"^\| `(\w+)` \|(.*)$", rows, flags=re.MULTILINE))
 

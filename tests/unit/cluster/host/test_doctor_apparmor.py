@@ -46,7 +46,7 @@ def test_mysql_gets_a_warning_with_the_command_of_the_manual_and_its_cost(loaded
     assert MYSQL in row.found
     assert row.follows.endswith(command)
     assert "your machine's own mysqld" in row.follows
-    assert command in (paths.repository() / "docs" / "troubleshooting.md").read_text()
+    assert command in (paths.repository() / "docs/reference/platforms.md").read_text()
 
 
 def test_the_stock_profile_of_curl_gets_a_warning(loaded: Path) -> None:

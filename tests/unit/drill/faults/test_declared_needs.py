@@ -125,7 +125,7 @@ def helper() -> object:
 
 def test_each_need_is_of_the_kernel_or_of_the_cluster() -> None:
     assert needs.TRIALS.keys() == {*needs.KERNEL_FEATURES_BY_NEED, needs.OWN_MACHINE, "memory_size"}
-    manual = Path(paths.repository(), "docs", "faults.md").read_text()
+    manual = Path(paths.repository(), "docs/reference/drill-api.md").read_text()
     for need, features in needs.KERNEL_FEATURES_BY_NEED.items():
         assert set(features) <= set(FEATURES)
         assert f"`{need}`" in manual

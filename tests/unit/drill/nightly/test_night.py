@@ -103,7 +103,7 @@ class TestOurs:
         assert why in refused.value.evidence[0]
 
     def test_the_manual_has_the_length_of_a_cycle(self) -> None:
-        manual = (paths.repository() / "docs" / "nightly.md").read_text()
+        manual = (paths.repository() / "CONTRIBUTING.md").read_text()
         assert f"a cycle of {ours().nights} nights" in manual
 
 

@@ -220,7 +220,7 @@ class TestUnasked:
             for drill in discovery.drills(discovery.built_in_directory())
             if not drill.reuse
         }
-        manual = (paths.repository() / "docs" / "drill-reference.md").read_text()
+        manual = (paths.repository() / "docs/reference/drills.md").read_text()
         listed = manual.partition("These drills have no full undo:\n")[2].partition("\n\n")[0]
         assert set(re.findall("`(.*?)`", listed)) == creating
 

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from documented import DOCS
+from documented import CONTRIBUTING
 
 from kubedrill.learn.course import catalogue, curriculum, exam, overview, pages
 from kubedrill.learn.course.catalogue import CourseLab
@@ -103,9 +103,7 @@ def test_a_mistake_in_a_fault(old: str, new: str, says: str) -> None:
 
 
 def test_the_lab_of_the_manual() -> None:
-    (text,) = re.findall(
-        r"```toml\n(.*?)```", (DOCS / "writing-a-lab.md").read_text("utf-8"), flags=re.DOTALL
-    )
+    (text,) = re.findall(r"```toml\n(.*?)```", CONTRIBUTING.read_text("utf-8"), flags=re.DOTALL)
     assert [str(fault) for fault in catalogue.parse_lab("idle-node", text).faults("lab")] == [
         "cordon worker-1"
     ]

@@ -3,18 +3,16 @@
 import re
 
 import pytest
-from documented import DOCS
 
 from kubedrill.cli import habits
 from kubedrill.cli.main import program
 from kubedrill.learn.course import catalogue, curriculum, exam_pages, overview, pages, study
-from kubedrill.learn.course.catalogue import LabCheck, expand_node_names
+from kubedrill.learn.course.catalogue import LabCheck
 from kubedrill.learn.course.syllabus import LANGUAGES, load_lessons
 from kubedrill.system.terminal import terminal_text
 
 LABS = catalogue.load_labs()
 ORDER = [lab.name for lab in study.sort_for_study(LABS)]
-REFERENCE = DOCS / "course-reference.md"
 
 
 def listed(page: str) -> list[str]:
@@ -126,27 +124,8 @@ def test_no_lab_or_lesson_is_named_like_a_flag() -> None:
     )
 
 
-def test_the_manual_lists_all_labs_by_theme() -> None:
-    row = r"^\| `([-a-z]+)` \| ([^|]+) \| (\d) \| (\d+) \|$"
-    wanted = []
-    for domain in curriculum.domains().values():
-        for lab in study.sort_for_study(LABS):
-            if lab.domain == domain:
-                title = expand_node_names(pages.find_title(lab, "en"), "")
-                wanted.append((lab.name, title, str(lab.level), str(lab.minutes)))
-    assert re.findall(row, REFERENCE.read_text("utf-8"), flags=re.MULTILINE) == wanted
-
-
-def test_the_manual_maps_each_of_the_27_topics_to_its_labs() -> None:
-    section = REFERENCE.read_text("utf-8").partition("## Topics")[2].partition("\n## ")[0]
-    rows = re.findall(r"^\|[^|]*\| ([^|]+) \| (`.*`) \|$", section, flags=re.MULTILINE)
-    wanted = [
-        (
-            domain.topics[topic]["en"],
-            ", ".join(f"`{lab.name}`" for lab in LABS if topic in lab.covers),
-        )
-        for topic, domain in curriculum.map_topics_to_domains().items()
-    ]
-    assert rows == wanted
-    assert len(rows) == 27
+def test_each_of_the_27_topics_has_a_lab() -> None:
+    topics = curriculum.map_topics_to_domains().keys()
+    assert topics == {topic for lab in LABS for topic in lab.covers}
+    assert len(topics) == 27
     assert sum(domain.weight for domain in curriculum.domains().values()) == 100
