@@ -35,7 +35,7 @@ ctr images import --label= --local --platform=
 ctr images list --quiet
 ctr images pull
 ctr images tag --force --local
-ctr tasks kill --all --signal=
+ctr tasks ps
 etcdctl --cacert= --cert= --command-timeout= --dial-timeout= --endpoints= --key= -w=
 etcdctl endpoint health --cluster
 etcdctl endpoint status --cluster --write-out=

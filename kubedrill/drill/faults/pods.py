@@ -194,8 +194,10 @@ class FreezePod(OnNode):
             f"--label io.kubernetes.pod.namespace={self.namespace}"
         )
         find_containers = f"ids=$(crictl ps --quiet {labels})"
-        freeze = f"set -e; {find_containers}; {_signal_containers('SIGSTOP')}"
-        resume = f"set -e; {find_containers}; {_signal_containers('SIGCONT')}"
+        stop = _signal_containers("STOP")
+        # The second signal reaches the children that were started during the first.
+        freeze = f"set -e; {find_containers}; {stop}; {stop}"
+        resume = f"set -e; {find_containers}; {_signal_containers('CONT')}"
         has_containers = Command.shell(node, f'{find_containers} && test -n "$ids"')
         return Plan(
             before=(StateIs(node, "running"), has_containers),
@@ -206,5 +208,10 @@ class FreezePod(OnNode):
 
 
 def _signal_containers(signal: str) -> str:
-    """Return the command that sends a signal to all processes of the containers in $ids."""
-    return f"for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {signal} $id; done"
+    """Return the command that sends a signal to all processes of the containers in $ids.
+
+    `ctr tasks kill --all` would do, but runc 1.4 signals only the first process even so.
+    """
+    list_pids = "pids=$(ctr --namespace k8s.io tasks ps $id | grep -o '^[0-9][0-9]*')"
+    # A process may end meanwhile.
+    return f"for id in $ids; do {list_pids}; kill -s {signal} $pids 2>/dev/null || true; done"

@@ -16,7 +16,7 @@ from operator_login import by_token
 from peers import CLOSED, REFUSAL, RESPONSE, SILENCE
 from workload import in_pod, kubectl, manifest, running
 
-from kubedrill.api import Fault, KillPod, PowerOff, ServiceDown, SlowService
+from kubedrill.api import Fault, FreezePod, KillPod, PowerOff, ServiceDown, SlowService
 from kubedrill.cluster.host.doctor import exit_code
 from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.client import Kube, PodSnapshot
@@ -121,6 +121,23 @@ def test_targets(lab: Cluster) -> None:
     assert targets.lease_holder(lab, "kube-controller-manager").node == name
     with pytest.raises(targets.NoTarget, match="no load balancer"):
         targets.behind_balancer(lab)
+
+
+def test_a_frozen_pod_has_no_child_that_goes_on(lab: Cluster, api: Kube, notes: Journal) -> None:
+    wrapped = manifest(name="wrapped", command=("sh", "-c", "sleep 4711 & exec hello"))
+    kubectl(lab, "apply", "-f", "-", stdin=wrapped)
+    pod, _ = running(api, 2, "wrapped")
+    node = lab.node(pod.node)
+
+    def read_state() -> str:
+        return node.run(["ps", "-o", "state=", "-p", pid(node, "sleep 4711")]).stdout.strip()
+
+    try:
+        with inject(FreezePod(pod.node, pod.namespace, pod.name), lab, notes):
+            assert read_state() == "T"
+        assert read_state() == "S"
+    finally:
+        kubectl(lab, "delete", "-f", "-", stdin=wrapped)
 
 
 def test_pods_lose_each_other_while_all_nodes_stay_ready(
