@@ -326,8 +326,10 @@ def _list_problems(
         if node.name in status.without_etcd:
             advice = outage.suggest_etcd_log(name, node.name)
             yield StatusProblem(f"etcd does not run on {node.name}", advice)
-        elif what := _describe_node_problem(node, status, report.nodes.get(node.name)):
+        elif what := _describe_node_problem(node, status, report):
             yield StatusProblem(what, repair)
+        elif _is_not_ready(report.nodes.get(node.name), status):  # `up` would only wait for it
+            yield StatusProblem(f"{node.name} is NotReady", _advise_restart(name, node.name))
     if not status.does_api_respond:
         yield StatusProblem(status.api, repair)
         return
@@ -349,19 +351,27 @@ def _choose_repair(nodes: Collection[NodeStatus]) -> str:
     return "resume" if states == {"paused"} else "up"
 
 
-def _describe_node_problem(
-    node: NodeStatus, status: ClusterStatus, snapshot: NodeSnapshot | None
-) -> str:
+def _describe_node_problem(node: NodeStatus, status: ClusterStatus, report: _ApiReport) -> str:
     if node.state != "running":
         return f"{node.name} is {node.state}"
     if node.name in status.reset:
         return f"`kubeadm reset` ran on {node.name}"
-    if node.role not in KUBERNETES_ROLES or not status.does_api_respond:
-        return ""
-    if snapshot is None:
-        return f"{node.name} has no Node object"
+    is_expected = node.role in KUBERNETES_ROLES and status.does_api_respond
+    return (
+        f"{node.name} has no Node object" if is_expected and node.name not in report.nodes else ""
+    )
+
+
+def _is_not_ready(node: NodeSnapshot | None, status: ClusterStatus) -> bool:
     # Until the user has installed a network plugin, NotReady is expected.
-    return "" if snapshot.ready or status.waits else f"{node.name} is NotReady"
+    return node is not None and not node.ready and not status.waits
+
+
+def _advise_restart(cluster: str, node: str) -> str:
+    return (
+        f"see why: kubedrill components {node}{name_flag(cluster)}; or restart its services: "
+        f"kubedrill exec{name_flag(cluster)} {node} systemctl restart containerd kubelet"
+    )
 
 
 def _build_node_status(

@@ -208,6 +208,7 @@ def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
     world.node = replace(node, why="PLEG is not healthy")
     assert (world.status().healthy, world.status().waits) == (False, "")
     assert world.status().summary == f"{node.name} is NotReady"
+    assert world.status().problems[0].advice.endswith("systemctl restart containerd kubelet")
 
 
 def test_services_that_wait_for_an_address_are_named() -> None:
