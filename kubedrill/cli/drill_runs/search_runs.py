@@ -71,6 +71,7 @@ class ClusterSearch:
         seed = request.search.seed
         self._seed = secrets.randbelow(_MAX_RANDOM_SEED) if seed is None else seed
         self._played_count = 0
+        self._limit: float | None = None
         self.cluster = get_cluster()
         self._deadline = time.monotonic() + 60 * request.search.minutes
 
@@ -88,7 +89,6 @@ class ClusterSearch:
             raise runner.InterruptedAfterReport(*self._conclude(result))
         last_round = result.exploration.rounds[-1]
         if last_round.verdict == "failed" and result.exploration.history:
-            self._console.say(f"this failure is in {last_round.evidence.directory / 'index.html'}")
             try:
                 shortest = method.shrink(result.exploration.history, self)
             except KeyboardInterrupt as interruption:
@@ -113,13 +113,16 @@ class ClusterSearch:
         return time.monotonic() < self._deadline
 
     def play_round(self, pending: Sequence[SearchStep]) -> PlayedRound[RoundReport]:
-        search_round = SearchRound(pending, self.has_time, self._played_count)
+        search_round = SearchRound(pending, self.has_time, self._played_count, self._limit)
         try:
             played = self._play(search_round)
         except runner.InterruptedAfterReport as interruption:
             played = _record_round(search_round, interruption.run, interruption.directory)
             return replace(played, is_interrupted=True)
+        self._console.say(f"this round is in {played.evidence.directory / 'index.html'}")
         self._played_count += len(played.steps)
+        if search_round.check:
+            self._limit = search_round.check.limit
         return played
 
     def replay(self, steps: Steps, purpose: str) -> PlayedRound[RoundReport]:

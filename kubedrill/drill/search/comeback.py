@@ -40,6 +40,7 @@ class ComebackCheck:
         briefly: seconds of a fault that no timer notices.
         until_takeover: seconds after which other controllers have taken the Leases.
         until_eviction: seconds after which the pods of a lost node are evicted.
+        limit: seconds after a step's last fault in which everything must be back.
         lost: what never came back; '' so far.
         first_miss: the index of the first step that has missed a limit of the user's, if any.
     """
@@ -70,10 +71,13 @@ class ComebackCheck:
         self._before = lab.read(lambda: absences.read_inventory(lab))
         pods = self._before.pods
         self._users_pods = [pod for pod in pods if _is_users(namespaced_name(pod))]
-        self._limit = patience.predict_limit(lab, timers, self._users_pods)
-        lab.fact("everything must be back within", f"{self._limit:g} s")
+        self.set_limit(patience.predict_limit(lab, timers, self._users_pods))
         with lab.quietly():
             self._await_everything((), steady_seconds=0)
+
+    def set_limit(self, seconds: float) -> None:
+        self.limit = seconds
+        self._lab.fact("everything must be back within", f"{seconds:g} s")
 
     def _note_short_timers(self, timers: Timers) -> None:
         default = Timers()
@@ -151,12 +155,12 @@ class ComebackCheck:
         def read() -> Absence | None:
             return absences.find(lab, self._before, hit_nodes, renewals)
 
-        within = self._limit + steady_seconds
+        within = self.limit + steady_seconds
         try:
             lab.expect("everything is back", read, check, within=within, every=1)
         except Unmet as error:
             self.lost = last_absence.subject
-            state = f"{self._limit:g} s after the last fault: {last_absence.state}"
+            state = f"{self.limit:g} s after the last fault: {last_absence.state}"
             raise Unmet(f"{self.lost} never came back; {state}") from error
 
     def require(self) -> None:

@@ -94,6 +94,7 @@ def save(result: SearchResult, advice: str) -> Run:
         run,
         verdict=result.verdict,
         cause=run.cause or ("other" if result.verdict == "inconclusive" else ""),
+        remarks=(*run.remarks, *_note_other_rounds(result)),
         facts={**run.facts, "the steps of the search": _describe_rounds(exploration)},
         recorded=replace(run.recorded, search=record),
         # The last run of the same command is only another round.
@@ -103,6 +104,20 @@ def save(result: SearchResult, advice: str) -> Run:
     with paths.staging(directory, {run_files.FILE: run_files.render(run)}):
         writer.write(run, samples, directory)
     return run
+
+
+def _note_other_rounds(result: SearchResult) -> list[str]:
+    """Say which steps the page shows, if it is that of one of several rounds."""
+    rounds = result.exploration.rounds
+    if result.shortest or len(rounds) == 1:
+        return []
+    index = [played.evidence for played in rounds].index(result.deciding)
+    earlier_count = sum(len(played.steps) for played in rounds[:index])
+    shown = several(len(rounds[index].steps), "step")
+    return [
+        f"the table and the timeline show only {shown}, from step {earlier_count + 1} on; "
+        "the reports of the other rounds are beside this one"
+    ]
 
 
 def _describe_rounds(exploration: Exploration[RoundReport]) -> str:

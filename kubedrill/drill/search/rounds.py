@@ -21,16 +21,21 @@ class SearchRound:
         has_time: tells whether a search may begin another step. With None, this is a replay, which
             plays exactly `steps`.
         earlier_count: how many steps the search has played before.
+        limit: that of the search's first round. A pod that a fault has kept unready would pass for
+            one that starts slowly, and raise the limit of later rounds.
     """
 
     steps: Sequence[SearchStep]
     has_time: Callable[[], bool] | None = None
     earlier_count: int = 0
+    limit: float | None = None
     played: list[SearchStep] = field(default_factory=list)
     check: ComebackCheck | None = None
 
     def play(self, lab: Lab, check: ComebackCheck) -> None:
         self.check = check
+        if self.limit is not None:
+            check.set_limit(self.limit)
         for step, holders in self._choose_steps(check):
             with check.step(*step.role_names, holders=holders) as victims:
                 self.played.append(step)

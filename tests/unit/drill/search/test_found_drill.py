@@ -29,7 +29,7 @@ class NotingLab:
 
     def __init__(self) -> None:
         self.acts: list[object] = []
-        self.hold = self.acts.append
+        self.hold = self.set_limit = self.acts.append
 
     def say(self, text: str) -> None: ...
 
@@ -69,6 +69,12 @@ def test_it_does_the_same_for_every_step(tmp_path: Path, monkeypatch: pytest.Mon
     assert [line.split()[1] for line in imports] == ["kubedrill.api"]
     code = [line for line in file.read_text().splitlines() if line not in imports]
     assert [line for line in code if len(line) > 100] == []
+
+
+def test_a_later_round_keeps_the_limit_of_the_first() -> None:
+    check: Any = NotingLab()
+    SearchRound([], limit=76).play(check, check)
+    assert check.acts == [76]
 
 
 def test_no_file_is_overwritten(tmp_path: Path) -> None:

@@ -168,6 +168,12 @@ def test_an_interrupted_search_counts_its_steps_and_is_no_pass(
     assert run.recorded.search.sentence.startswith(f"interrupted after {count} of 60 steps")
 
 
+def test_the_page_of_one_round_says_which_steps_it_shows(tmp_path: Path) -> None:
+    rounds = [save_round(tmp_path / "1", "passed", 10), save_round(tmp_path / "2", "passed", 5)]
+    run = conclusion.save(SearchResult(7, 60, Exploration(rounds)), advice="")
+    assert "show only 5 steps, from step 11 on" in run.remarks[-1]
+
+
 def test_a_shrunk_failure_is_shown_with_its_last_failed_replay(tmp_path: Path) -> None:
     first, replay = (save_round(tmp_path / name, "failed", 5) for name in ("first", "replay"))
     shortest = Shortest(replay.steps[:2], replay, ("failed", "inconclusive", "failed"))
