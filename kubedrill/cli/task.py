@@ -18,7 +18,7 @@ from kubedrill.cli.declaration import (
     InvalidDeclaration,
 )
 from kubedrill.cli.exit_status import handle_errors
-from kubedrill.cluster.config import cluster_flags
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.system.terminal import command_line
 
 if TYPE_CHECKING:

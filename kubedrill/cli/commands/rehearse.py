@@ -13,8 +13,8 @@ from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.apps.rehearsal.report import result_screen
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.cluster.config import cluster_flags
 from kubedrill.cluster.config.value_types import suggest_similar
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.drill.results.outcomes import EXIT_STATUS, DrillOutcome
 from kubedrill.drill.run import Scenario, discovery
 from kubedrill.drill.run.running.pause import OnFailure

@@ -12,8 +12,9 @@ from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.drill_runs import application_flags, launch, search_flags, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.cli.drill_runs.request import DrillRequest
-from kubedrill.cluster.config import cluster_flags, value_types
+from kubedrill.cluster.config import value_types
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.drill.comparison import series
 from kubedrill.drill.results import outcomes
 from kubedrill.drill.results.outcomes import DrillOutcome

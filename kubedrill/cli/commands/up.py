@@ -12,12 +12,12 @@ from typing import Any
 from pydantic import BaseModel
 
 from kubedrill.cli.commands.access import print_export_command
-from kubedrill.cluster.config import cluster_flags, reach, spec
+from kubedrill.cluster.config import reach, spec
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import kubectl
 from kubedrill.cluster.kube.access import kubeconfig as user_config
 from kubedrill.cluster.kube.environment import REAL, Environment
-from kubedrill.cluster.loading import spec_loader
+from kubedrill.cluster.loading import cluster_flags, spec_loader
 from kubedrill.cluster.manifests import objects, omissions
 from kubedrill.cluster.nodes.base import Provider
 from kubedrill.cluster.operate import cluster, fault_journals

@@ -21,7 +21,7 @@ from kubedrill.cli.task import (
     console,
     task,
 )
-from kubedrill.cluster.config import cluster_flags
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.system.errors import InvalidSpec
 
 # What `down` deletes, for the text of `--dry`.

@@ -24,7 +24,7 @@ from kubedrill.cli.task import (
     console,
     task,
 )
-from kubedrill.cluster.config import cluster_flags
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.system.terminal import command_line
 
 # The type of a flag that may be given several times.

@@ -23,7 +23,7 @@ from kubedrill.cli.tasks.drills import (
     WATCH_PLACEHOLDERS,
     Repeated,
 )
-from kubedrill.cluster.config import cluster_flags
+from kubedrill.cluster.loading import cluster_flags
 
 
 @task(

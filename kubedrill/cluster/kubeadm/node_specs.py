@@ -18,7 +18,7 @@ from kubedrill.cluster.images.selection import sources
 from kubedrill.cluster.kube import network
 from kubedrill.cluster.kube.components import loadbalancer
 from kubedrill.cluster.kubeadm import kubeadm_config
-from kubedrill.cluster.nodes.base import ROLES, File, Node, NodeSpec, Role
+from kubedrill.cluster.nodes.base import File, Node, NodeSpec, role_of
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.nodes.vagrant.virsh import Virsh
 from kubedrill.system.errors import MissingPrerequisite
@@ -62,11 +62,6 @@ class NodeImages:
     kubelets: Mapping[str, Bundle] = field(default_factory=dict)
     # None unless the nodes are containers.
     built: Built | None = field(default=None, compare=False)
-
-
-def role_of(key: str) -> Role:
-    """Return the role of a node by its key: load-balancer, control-plane-N, etcd-N or worker-N."""
-    return next(role for role in ROLES if key == role or key.rpartition("-")[0] == role)
 
 
 def node_spec(

@@ -490,3 +490,8 @@ class ClusterNodes(Protocol):
             NotFound: the node is missing.
         """
         ...
+
+
+def role_of(key: str) -> Role:
+    """Return the role of a node by its key: load-balancer, control-plane-N, etcd-N or worker-N."""
+    return next(role for role in ROLES if key == role or key.rpartition("-")[0] == role)

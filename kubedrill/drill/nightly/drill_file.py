@@ -11,8 +11,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from kubedrill.cluster.config import cluster_flags, config_file
+from kubedrill.cluster.config import config_file
 from kubedrill.cluster.config.value_types import did_you_mean
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.drill.run import settings as cluster_settings
 from kubedrill.system.documents.limits import MAX_PROBLEMS
 from kubedrill.system.errors import InvalidSpec

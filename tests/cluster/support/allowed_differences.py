@@ -84,7 +84,7 @@ ALLOWED: dict[str, list[Allowance]] = {
         *_allow_kubelet_field("failCgroupV1", "false", depends_on_host=True),
     ],
     "The kubelet collects no unused images. It evicts pods only on nodes that have a "
-    "[size](configuration.md#sizes).": [
+    "[size](docs/reference/configuration.md#settings-of-nodes).": [
         *_allow_kubelet_field("imageGCHighThresholdPercent", "100"),
         *_allow_kubelet_field("evictionHard *", "0%"),
         Allowance("* configz evictionHard *", MISSING),

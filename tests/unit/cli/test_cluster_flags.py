@@ -9,8 +9,8 @@ from command_lines import record_commands, status_of
 from kubedrill.apps.rehearsal.plan import cluster_needs, rehearsal_plan, settings
 from kubedrill.cli import drill_outlines
 from kubedrill.cli.commands import scenario, up
-from kubedrill.cluster.config import cluster_flags
 from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.drill.run.fitting import new_cluster
 from kubedrill.system import paths

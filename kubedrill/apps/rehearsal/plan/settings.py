@@ -8,8 +8,9 @@ from typing import Any
 
 from kubedrill.apps.rehearsal.plan import controller_settings
 from kubedrill.apps.rehearsal.plan.controller_settings import ControllerLimits, UserReaction
-from kubedrill.cluster.config import cluster_flags, config_file, reach
+from kubedrill.cluster.config import config_file, reach
 from kubedrill.cluster.config.value_types import did_you_mean
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.cluster.manifests.sources.files import SETTINGS_FILE
 from kubedrill.drill.run.measure import duration
 from kubedrill.system.errors import InvalidSpec

@@ -12,9 +12,8 @@ from kubedrill.cluster.kube.access.kubeconfig import PREFIX
 from kubedrill.cluster.kube.client import Kube, NodeSnapshot
 from kubedrill.cluster.kube.components import etcd, metallb
 from kubedrill.cluster.kubeadm.kubeadm_config import node_name
-from kubedrill.cluster.kubeadm.node_specs import role_of
 from kubedrill.cluster.kubeadm.repair import reset_nodes
-from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node
+from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node, role_of
 from kubedrill.cluster.nodes.metadata import JOINED_MARKER_FILE, describe_unfinished_restore
 from kubedrill.cluster.nodes.record import describe, resume_command
 from kubedrill.cluster.operate import fault_journals

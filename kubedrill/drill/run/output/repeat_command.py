@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.cluster.config import cluster_flags
+from kubedrill.cluster.loading import cluster_flags
 from kubedrill.drill.report.summary import stored
 from kubedrill.drill.results.run import Run
 from kubedrill.system.masking.masks import SECRETS

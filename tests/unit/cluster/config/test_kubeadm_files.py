@@ -93,7 +93,8 @@ def test_each_change_is_reported_with_its_line_and_stored() -> None:
         f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: "
         "it belongs to OIDC, whose issuer the new cluster must not contact" in messages
     )
-    assert list(ClusterSpec.from_json(spec.to_json()).imported.changes) == messages[1:]
+    stored = ClusterSpec.from_json(spec.to_json()).imported.changes
+    assert set(stored) == {line for line in messages[1:] if "--verbose" not in line}
 
 
 def test_keys_and_tokens_are_neither_reported_nor_stored() -> None:

@@ -189,7 +189,7 @@ def test_only_real_changes_make_another_version(
 
 
 @pytest.mark.parametrize(
-    "flags", ["--load a.tar --save b.tar", "--load a.tar --box", "--save a.tar --image b.tar"]
+    "flags", ["--load a.tar --save b.tar", "--load a.tar --box", "--save a.tar --probe-image b.tar"]
 )
 def test_no_flag_is_silently_ignored(flags: str) -> None:
     result = shell.run([sys.executable, "-m", "kubedrill", "build", *flags.split()], check=False)

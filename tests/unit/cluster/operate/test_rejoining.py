@@ -204,7 +204,7 @@ class TestStatus:
     def test_a_dead_member(self, world: World, capsys: Capture) -> None:
         self.says(world, "lab-control-plane-2", status._NO_ETCD)
         assert status_command.status(Console(), "lab", as_json=False) == 1
-        assert "etcd does not run on lab-control-plane-2; see why" in capsys.readouterr().out
+        assert "etcd does not run on lab-control-plane-2\nsee why" in capsys.readouterr().out
         members = {name for name, line in commands(world, "sh -c") if line.endswith("sh member")}
         assert members == {f"lab-control-plane-{number}" for number in (1, 2, 3)}
 

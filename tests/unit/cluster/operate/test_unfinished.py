@@ -70,7 +70,7 @@ def test_status_says_so(world: whole_world.World, task: tuple[str, str, str]) ->
     seen = status.cluster_status(world.cluster)
     assert not seen.healthy
     assert f"(continue: {task[2]})" in f"{seen.kubernetes} {seen.api}"
-    assert (seen.has_api_advice, seen.has_version_advice) == (task == RESTORE, task != RESTORE)
+    assert [problem.advice for problem in seen.problems] == [f"continue it: {task[2]}"]
 
 
 @pytest.mark.parametrize("task", [UPGRADING, REMOVING, ADDING])

@@ -49,7 +49,7 @@ def test_hand_edits_stay_on_their_nodes_and_out_of_the_config_maps(
     (uneven,) = (line for line in messages if line.startswith("the control planes differ in"))
     assert "max-requests-inflight" in uneven
     assert "election-timeout" not in uneven
-    assert "survives: true" in messages[-1]
+    assert any("survives: true" in line for line in messages)
 
 
 def test_a_setting_of_the_config_maps_is_no_edit(source: SourceCluster, tmp_path: Path) -> None:

@@ -222,7 +222,7 @@ def refused(line: str, capsys: pytest.CaptureFixture[str]) -> str:
     [
         ("--seed 1", "--seed chooses"),
         ("--exam --seed ../a", "is no seed"),
-        ("--exam --json", "--json is for"),
+        ("--exam --json", "--json needs"),
         ("--exam --hint", "only one of"),
         ("--exam no-room", "chooses its labs itself"),
         ("--exam repairs", "--form repairs"),
