@@ -2,10 +2,14 @@
 
 import json
 from collections.abc import Callable, Iterator
+from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kubedrill.system.errors import KubedrillError
+
+if TYPE_CHECKING:
+    from pydantic import TypeAdapter
 
 KEY = "format"
 # A usual report has 50 kB, and a probe's samples have 3 MB for each hour.
@@ -119,3 +123,13 @@ def read_records[Record](file: Path, parse: Callable[[Any], Record], what: str) 
 
 def _describe_excess(max_bytes: int) -> str:
     return f"it has more than {max_bytes // 2**20} MiB"
+
+
+def _build_adapter(kind: type) -> TypeAdapter[Any]:
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(kind)
+
+
+# Building pydantic's reader of a type takes far longer than reading a value with it.
+find_adapter: Callable[[type], TypeAdapter[Any]] = cache(_build_adapter)

@@ -9,11 +9,10 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, fields, replace
 from typing import Any, ClassVar, Literal, Protocol
 
-from pydantic import TypeAdapter
-
 from kubedrill.cluster.nodes.base import State
 from kubedrill.cluster.nodes.text_files import NodeCommandRunner
 from kubedrill.drill.faults.undo.steps import STEPS, FaultStep, RunsAsWritten
+from kubedrill.system.formats import find_adapter
 
 PowerChange = Literal["kill", "stop", "start", "pause", "resume"]
 # Special values for the `node` of a step. Node names are DNS labels, so none begins with '@'.
@@ -371,7 +370,7 @@ def _parse(data: Any, *kinds: type[Any]) -> Any:
             field_names = ", ".join(sorted(unknown_fields))
             raise ValueError(f"{kind.__name__} with unknown fields: {field_names}")
         # As text, because pydantic's strict mode accepts a list for a tuple only in JSON.
-        return TypeAdapter(kind).validate_json(json.dumps(values), strict=True)
+        return find_adapter(kind).validate_json(json.dumps(values), strict=True)
     kind_names = ", ".join(kind.__name__ for kind in kinds)
     raise ValueError(f"none of {kind_names}: {data!r}")
 

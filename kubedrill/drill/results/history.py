@@ -15,7 +15,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple
 
-from pydantic import AwareDatetime, Field, TypeAdapter
+from pydantic import AwareDatetime, Field
 
 from kubedrill.cluster.config.network_plugin import NetworkPlugin
 from kubedrill.cluster.config.spec import ClusterSpec
@@ -239,15 +239,10 @@ def read_cells() -> list[CellRecord]:
 
 
 @cache
-def _build_adapter(kind: type) -> TypeAdapter[Any]:
-    return TypeAdapter(kind)
-
-
-@cache
 def _parse_cell(line: str) -> CellRecord | None:
     try:
         content = formats.parse_json(line)
-        record: CellRecord = _build_adapter(CellRecord).validate_python(content)
+        record: CellRecord = formats.find_adapter(CellRecord).validate_python(content)
     except ValueError:
         return None
     return record if content.get("schema") == SCHEMA else None
@@ -262,7 +257,7 @@ def parse_run(line: str) -> Record | None:
     try:
         content = formats.parse_json(line)
         old_history.migrate(content)
-        record: Record = _build_adapter(Record).validate_python(content)
+        record: Record = formats.find_adapter(Record).validate_python(content)
         # A time without an equivalent in UTC, such as late in the year 9999, cannot be drawn.
         moment = datetime.fromisoformat(record.at)
         moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)

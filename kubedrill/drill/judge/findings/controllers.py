@@ -9,8 +9,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import ClassVar, get_args
 
-from pydantic import TypeAdapter
-
 from kubedrill.drill.judge.findings.controller_advice import (
     HANGING_REQUEST_ADVICE,
     STALE_CACHE_ADVICE,
@@ -18,6 +16,7 @@ from kubedrill.drill.judge.findings.controller_advice import (
     find_remedy,
 )
 from kubedrill.drill.results.run import CellState, Requirement, Run
+from kubedrill.system.formats import find_adapter
 from kubedrill.system.terminal.console import join_first
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")
@@ -237,7 +236,7 @@ _REQUIREMENT_TEXTS = {
 
 def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
-    fields = TypeAdapter(type(observation)).dump_python(observation, mode="json")
+    fields = find_adapter(type(observation)).dump_python(observation, mode="json")
     rule = {"kind": observation.KIND, **fields}
     text = _REQUIREMENT_TEXTS[observation.KIND].format(**rule)
     requirement = Requirement(text, observation.describe(), observation.is_ok, rule)
@@ -252,7 +251,7 @@ def as_requirement(observation: Observation) -> Requirement:
 def read_observations(requirements: Iterable[Requirement]) -> list[Observation]:
     """Return the observations among the requirements of a run."""
     return [
-        TypeAdapter(_TYPES_BY_KIND[item.kind]).validate_python(item.rule)
+        find_adapter(_TYPES_BY_KIND[item.kind]).validate_python(item.rule)
         for item in requirements
         if item.kind in _TYPES_BY_KIND
     ]
