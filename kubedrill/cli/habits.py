@@ -310,6 +310,8 @@ def build_unknown_flag_error(flag: str, command: str, flags: Collection[str]) ->
         advice = ["count them by role: --control-planes 1 --workers 2"]
     if command == "start" and flag in _OUR_FLAG_BY_FOREIGN_FLAG and not guesses:
         advice = ["to create a cluster: kubedrill up"]
+    if command == "build" and flag == "--image":
+        advice = ["for the probes' image: --probe-image; for nodes that are pods: --pod-image"]
     if command == "exec" and flag in ("-i", "-t"):
         advice = ["it needs none for input or a terminal. For a shell: kubedrill shell NODE"]
     if command == "scenario" and flag in ("--limit", "--tags", "--inventory", "--extra-vars"):
