@@ -74,3 +74,9 @@ def test_a_rehearsal_points_to_its_flag_for_a_twin() -> None:
     with pytest.raises(InvalidSpec, match="is a directory") as refused:
         settings.load(str(paths.repository() / "examples"), {})
     assert "--twin" in refused.value.todo[0]
+
+
+@pytest.mark.parametrize("given", [{"workers": "31"}, {"setting": ["workers=31"]}])
+def test_a_rehearsal_limits_its_workers_however_they_are_given(given: Flags) -> None:
+    with pytest.raises(InvalidSpec, match="from 0 to 30"):
+        settings.load("", {"filename": ["k8s"], **given})

@@ -102,9 +102,11 @@ class Settings:
             )
         if self.like and self.twin:
             raise InvalidSpec("--like and --twin both name a twin", todo=["leave one out"])
-        if self.workers and not (self.workers.isdecimal() and int(self.workers) <= MAX_WORKERS):
-            wanted = f"a number from 0 to {MAX_WORKERS}"
-            raise InvalidSpec(f"workers must be {wanted}, not '{self.workers}'")
+        for pair in self.chosen_cluster_settings:
+            key, _, value = map(str.strip, pair.partition("="))
+            if key == "workers" and not (value.isdecimal() and int(value) <= MAX_WORKERS):
+                wanted = f"a number from 0 to {MAX_WORKERS}"
+                raise InvalidSpec(f"workers must be {wanted}, not '{value}'")
         if [*self.filename, *self.needs, *self.from_].count("-") > 1:
             raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
         duration(self.timeout)  # raises InvalidSpec if the text is not a duration
