@@ -90,6 +90,7 @@ def save(result: SearchResult, advice: str) -> Run:
         found=tuple(map(str, result.shortest.steps)) if result.shortest else (),
         advice=advice,
     )
+    is_cut_short = exploration.is_interrupted and result.verdict == "inconclusive"
     run = replace(
         run,
         verdict=result.verdict,
@@ -98,7 +99,7 @@ def save(result: SearchResult, advice: str) -> Run:
         facts={**run.facts, "the steps of the search": _describe_rounds(exploration)},
         recorded=replace(run.recorded, search=record),
         # The last run of the same command is only another round.
-        invocation=replace(run.invocation, previous=""),
+        invocation=replace(run.invocation, previous="", is_cut_short=is_cut_short),
     )
     samples = {item.lane: run_files.read_samples(directory, item.lane) for item in run.figures}
     with paths.staging(directory, {run_files.FILE: run_files.render(run)}):

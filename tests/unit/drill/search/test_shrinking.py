@@ -165,6 +165,7 @@ def test_an_interrupted_search_counts_its_steps_and_is_no_pass(
     exploration = method.explore(draw_order(1), InterruptedWorld(lambda _: "passed"))
     run = conclusion.save(SearchResult(7, 60, exploration), advice="")
     assert run.verdict == "inconclusive"
+    assert run.invocation.is_cut_short
     assert run.recorded.search.sentence.startswith(f"interrupted after {count} of 60 steps")
 
 
