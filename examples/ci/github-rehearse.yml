@@ -33,5 +33,5 @@ jobs:
         with:
           chart: ./chart
           values: production.yaml
-          checkup: --release-name shop --fail-on error
+          checkup: --release-name shop
           rehearse: --release-name shop --real-requests --service shop/web:80/

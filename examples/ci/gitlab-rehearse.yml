@@ -22,7 +22,7 @@ rehearse:
   script:
     - base=${CI_MERGE_REQUEST_DIFF_BASE_SHA:-}  # only a merge request has one
     - test -z "$base" || git cat-file -e "$base" || git fetch --depth=1 origin "$base"
-    - kubedrill checkup --filename k8s/ ${base:+--from "$base"} --fail-on error || checkup=$?
+    - kubedrill checkup --filename k8s/ ${base:+--from "$base"} || checkup=$?
     - docker build --tag shop:dev .
     - kubedrill build --load "oci://$CI_REGISTRY_IMAGE/kubedrill"
     - kubedrill rehearse --filename k8s/ ${base:+--from "$base"} --real-requests --service shop/web:80/ --out rehearsal
