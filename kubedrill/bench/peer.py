@@ -27,7 +27,7 @@ from kubedrill.system.terminal.console import Console
 PEERS = ("kind",)
 DEFAULT_GROUPS = ("small", "large")
 # The target for kubedrill's time to create a 1+2 or 3+2 cluster, as a share of kind's time.
-BRING_UP_GOAL = "at most 0.45"
+BRING_UP_GOAL = "at most 0.4"
 # Targets for the ratio of kubedrill's value to the peer's, by the prefix of the figure's name.
 GOALS = {
     "up 1+2": BRING_UP_GOAL,

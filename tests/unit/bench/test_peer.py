@@ -138,7 +138,7 @@ def test_rows() -> None:
             "40.0 to 48.0",
             "0.25",
             "perhaps less",
-            "at most 0.45",
+            "at most 0.4",
             "the peer 20%",
         ),
         (
@@ -186,7 +186,7 @@ class TestCommand:
         printed = capsys.readouterr().out
         assert "kind needed help here: help with 1\n" in printed
         row = next(line for line in printed.splitlines() if line.startswith("up 1+2"))
-        assert row.split()[-8:] == ["to", "36.0", "0.33", "perhaps", "less", "at", "most", "0.45"]
+        assert row.split()[-8:] == ["to", "36.0", "0.33", "perhaps", "less", "at", "most", "0.4"]
         assert kind == [False]
         kept = compare.load(tmp_path / "it.json")
         assert (kept.machine["peer"], kept.machine["help"]) == ("kind v0.33.0", "help with 1")
