@@ -4,12 +4,12 @@ import json
 from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from kubedrill.system.errors import KubedrillError
 
 if TYPE_CHECKING:
-    from pydantic import TypeAdapter
+    from pydantic import TypeAdapter  # noqa: TID251
 
 KEY = "format"
 # A usual report has 50 kB, and a probe's samples have 3 MB for each hour.
@@ -125,11 +125,13 @@ def _describe_excess(max_bytes: int) -> str:
     return f"it has more than {max_bytes // 2**20} MiB"
 
 
+def find_adapter[T](kind: type[T]) -> TypeAdapter[T]:
+    """Return pydantic's reader of a type. Building one takes far longer than using it."""
+    return _build_adapter(cast(type, kind))
+
+
+@cache
 def _build_adapter(kind: type) -> TypeAdapter[Any]:
-    from pydantic import TypeAdapter
+    from pydantic import TypeAdapter  # noqa: TID251
 
     return TypeAdapter(kind)
-
-
-# Building pydantic's reader of a type takes far longer than reading a value with it.
-find_adapter: Callable[[type], TypeAdapter[Any]] = cache(_build_adapter)

@@ -11,8 +11,6 @@ from enum import StrEnum
 from functools import cached_property
 from pathlib import Path
 
-from pydantic import TypeAdapter
-
 from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.rehearsal.event_kinds import EventKind
 from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
@@ -483,4 +481,4 @@ def load(directory: Path) -> Evidence:
         old_rehearsals.upgrade_evidence(content)
     except (LookupError, TypeError, AttributeError) as error:
         raise ValueError(f"{FILE} lacks a part") from error
-    return TypeAdapter(Evidence).validate_python(content)
+    return formats.find_adapter(Evidence).validate_python(content)

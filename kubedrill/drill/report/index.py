@@ -7,8 +7,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import quote
 
-from pydantic import TypeAdapter
-
 import kubedrill
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import combinations, formatting
@@ -72,7 +70,7 @@ def write_index(root: Path) -> Path:
 
 def _list_entries(root: Path) -> list[IndexEntry]:
     """Return the entry of each run. Only the reports that the last index did not have are read."""
-    adapter = TypeAdapter(dict[str, IndexEntry])
+    adapter = formats.find_adapter(dict[str, IndexEntry])
     try:
         known = adapter.validate_python(formats.read_json(root / _CACHE_FILE))
     except OSError, ValueError:

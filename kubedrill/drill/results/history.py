@@ -242,7 +242,7 @@ def read_cells() -> list[CellRecord]:
 def _parse_cell(line: str) -> CellRecord | None:
     try:
         content = formats.parse_json(line)
-        record: CellRecord = formats.find_adapter(CellRecord).validate_python(content)
+        record = formats.find_adapter(CellRecord).validate_python(content)
     except ValueError:
         return None
     return record if content.get("schema") == SCHEMA else None
@@ -257,7 +257,7 @@ def parse_run(line: str) -> Record | None:
     try:
         content = formats.parse_json(line)
         old_history.migrate(content)
-        record: Record = formats.find_adapter(Record).validate_python(content)
+        record = formats.find_adapter(Record).validate_python(content)
         # A time without an equivalent in UTC, such as late in the year 9999, cannot be drawn.
         moment = datetime.fromisoformat(record.at)
         moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)

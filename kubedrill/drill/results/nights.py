@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Annotated, Literal
 
-from pydantic import AwareDatetime, Field, TypeAdapter
+from pydantic import AwareDatetime, Field
 
 from kubedrill.drill.results import outcomes, run_files
 from kubedrill.drill.results.outcomes import DrillOutcome
@@ -149,7 +149,7 @@ def select_worst(results: Sequence[CellResult]) -> CellResult:
 
 
 def save_part(part: NightPart, directory: Path) -> None:
-    content = TypeAdapter(NightPart).dump_python(part)
+    content = formats.find_adapter(NightPart).dump_python(part)
     text = json.dumps({"schema": SCHEMA, **content}, indent=1, default=str)
     run_files.write_json(directory / RECORD, text)
 
@@ -179,4 +179,4 @@ def _load_part(file: Path) -> NightPart:
     content = formats.read_json(file)
     if isinstance(content, dict) and content.get("schema") != SCHEMA:
         raise _OtherSchema
-    return TypeAdapter(NightPart).validate_python(content)
+    return formats.find_adapter(NightPart).validate_python(content)

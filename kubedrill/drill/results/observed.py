@@ -8,10 +8,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
 
-from pydantic import TypeAdapter
-
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Window
+from kubedrill.system import formats
 
 FILE = "observed.json"
 # It lies among the logs, since it is no more fit for publication than they are.
@@ -105,7 +104,8 @@ def list_state_windows(spans: Sequence[StateSpan], state: Health) -> list[Window
 
 
 def save(history: ClusterHistory, directory: Path) -> None:
-    run_files.write_json(directory / FILE, TypeAdapter(ClusterHistory).dump_json(history).decode())
+    content = formats.find_adapter(ClusterHistory).dump_json(history)
+    run_files.write_json(directory / FILE, content.decode())
 
 
 def load(directory: Path) -> ClusterHistory:
@@ -124,7 +124,8 @@ def save_log(lines: Sequence[LogLine], directory: Path) -> None:
     if lines:
         file = directory / LOG_FILE
         file.parent.mkdir(exist_ok=True)
-        run_files.write_json(file, TypeAdapter(list[LogLine]).dump_json(list(lines)).decode())
+        content = formats.find_adapter(list[LogLine]).dump_json(list(lines))
+        run_files.write_json(file, content.decode())
 
 
 def load_log(directory: Path) -> list[LogLine]:

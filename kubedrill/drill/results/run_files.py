@@ -9,7 +9,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any, get_args, get_origin, get_type_hints
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from kubedrill.cluster.config.parts import from_plain
 from kubedrill.drill.results import old_reports
@@ -156,7 +156,7 @@ def write_json(file: Path, document: str) -> None:
 def read_optional[Content](kind: type[Content], file: Path) -> Content | None:
     """Return the content of a file that not every run has. Raise ValueError if it is damaged."""
     try:
-        return TypeAdapter(kind).validate_python(formats.read_json(file))
+        return formats.find_adapter(kind).validate_python(formats.read_json(file))
     except FileNotFoundError:
         return None
     except ValidationError as error:

@@ -8,8 +8,6 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from pydantic import TypeAdapter
-
 from kubedrill.drill.judge import outages, recoveries
 from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.load import HostLoad, LoadLog
@@ -77,7 +75,7 @@ def _with_new_verdict(old_run: Run) -> Run:
 
 
 def save_load(load: HostLoad, directory: Path) -> None:
-    paths.write_atomically(directory / LOAD_FILE, TypeAdapter(LoadLog).dump_json(load.log))
+    paths.write_atomically(directory / LOAD_FILE, formats.find_adapter(LoadLog).dump_json(load.log))
 
 
 def _read_load(directory: Path) -> HostLoad:

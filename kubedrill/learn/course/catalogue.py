@@ -11,13 +11,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill import faults
 from kubedrill.drill.faults.model import Fault
 from kubedrill.learn.course import curriculum
 from kubedrill.learn.course.syllabus import LANGUAGES
+from kubedrill.system import formats
 from kubedrill.system.documents import loading, reading
 from kubedrill.system.errors import InvalidSpec
 
@@ -258,7 +259,7 @@ def _parse_fault(lab_name: str, data: Mapping[str, Any], cluster: str) -> Fault:
         if key != "kind":
             fields[key] = expand_node_names(value, cluster) if isinstance(value, str) else value
     try:
-        fault: Fault = TypeAdapter(fault_class).validate_python(fields)
+        fault: Fault = formats.find_adapter(fault_class).validate_python(fields)
     except ValidationError as error:
         raise ValueError(f"{lab_name}: {data['kind']}: {error}") from error
     return fault

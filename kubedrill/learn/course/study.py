@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from pydantic import FiniteFloat, TypeAdapter
+from pydantic import FiniteFloat
 
 from kubedrill.cluster.operate import fault_journals
 from kubedrill.learn.course.catalogue import CourseLab
@@ -94,7 +94,7 @@ def read_state[State](
     try:
         content = formats.read_json(file)
         formats.pop_number(content, str(file))
-        return TypeAdapter(kind).validate_python(migrate(content))
+        return formats.find_adapter(kind).validate_python(migrate(content))
     except formats.NewerFormat:
         raise
     except (*formats.DAMAGE, StopIteration) as error:

@@ -10,8 +10,6 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from pydantic import TypeAdapter
-
 from kubedrill.cluster.nodes.docker import isolation
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.cluster.nodes.files import tar_of
@@ -23,6 +21,7 @@ from kubedrill.production.runbook.files import RunbookFiles
 from kubedrill.production.runbook.inventory import UserInventory
 from kubedrill.production.runbook.preparation import HOME
 from kubedrill.production.runbook.runbook import SEE_THE_GUIDE
+from kubedrill.system import formats
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.masking import redaction
 from kubedrill.system.masking.masks import SECRETS
@@ -194,7 +193,7 @@ class OfflineAnsible:
         summary = json.loads(result.stdout)
         if "error" in summary:
             raise as_refusal(self._files.main, summary["error"], self._version)
-        return TypeAdapter(result_type).validate_python(summary)
+        return formats.find_adapter(result_type).validate_python(summary)
 
 
 def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> InvalidSpec:

@@ -7,12 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pydantic import TypeAdapter
-
 from kubedrill.production.runbook.ansible_versions import releases
 from kubedrill.production.runbook.cuts import cut
 from kubedrill.production.runbook.cuts.cut import Cut, EachCut
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
@@ -95,11 +93,11 @@ class Runbook:
                 masks.register(value, name)
 
     def dumps(self) -> str:
-        return TypeAdapter(Runbook).dump_json(self).decode()
+        return formats.find_adapter(Runbook).dump_json(self).decode()
 
     @classmethod
     def loads(cls, text: str) -> Runbook:
-        return TypeAdapter(Runbook).validate_json(text)
+        return formats.find_adapter(Runbook).validate_json(text)
 
 
 EXAMPLE = Runbook(paths.repository() / "examples" / "runbook" / "patch-nodes.yml")

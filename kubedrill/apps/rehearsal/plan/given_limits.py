@@ -5,8 +5,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from pydantic import TypeAdapter
-
 from kubedrill.apps.rehearsal.evidence import GivenLimit
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.judge import failures
@@ -99,7 +97,7 @@ def list_accepted_omissions(texts: Sequence[str]) -> tuple[str, ...]:
 def read_baseline(path: Path) -> tuple[Cell, ...]:
     """Return the cells in a report.json, or in the directory that holds it."""
     with _open_report(path) as report:
-        return TypeAdapter(tuple[Cell, ...]).validate_python(report["cells"])
+        return formats.find_adapter(tuple[Cell, ...]).validate_python(report["cells"])
 
 
 def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
@@ -111,7 +109,7 @@ def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
     times: dict[str, dict[str, float]] = {}
     with _open_report(path) as report:
         stored = {report["drill"]: report["requirements"], **report.get("later_controllers", {})}
-        drills = TypeAdapter(dict[str, list[Requirement]]).validate_python(stored)
+        drills = formats.find_adapter(dict[str, list[Requirement]]).validate_python(stored)
         for drill, requirements in drills.items():
             # Skip undecided results: a time measured on an overloaded host must not become a limit.
             decided = [requirement for requirement in requirements if not requirement.undecided]

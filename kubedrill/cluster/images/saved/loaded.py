@@ -10,8 +10,6 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from pydantic import TypeAdapter
-
 from kubedrill.cluster.config import versions
 from kubedrill.cluster.host import processor
 from kubedrill.cluster.host.go import go_toolchain
@@ -21,7 +19,7 @@ from kubedrill.cluster.images.nodes.store import Built
 from kubedrill.cluster.images.saved import saved_build
 from kubedrill.cluster.images.saved.saved_build import Description
 from kubedrill.cluster.nodes.docker.docker_client import Docker
-from kubedrill.system import dry_run, paths
+from kubedrill.system import dry_run, formats, paths
 
 # The subdirectory of the cache that has a directory for each loaded build.
 DIRECTORY = "loaded"
@@ -40,7 +38,7 @@ class Loaded:
 
 
 def parse_build(description: Description) -> Built:
-    return TypeAdapter(Built).validate_python(description.built)
+    return formats.find_adapter(Built).validate_python(description.built)
 
 
 def list_builds() -> list[Loaded]:

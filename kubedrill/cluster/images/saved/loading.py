@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import IO, Any
 
 from filelock import FileLock
-from pydantic import TypeAdapter
 
 from kubedrill.cluster.config import versions
 from kubedrill.cluster.host import cache
@@ -29,7 +28,7 @@ from kubedrill.cluster.images.saved.saved_build import NODE, PROGRAMS, STORE, De
 from kubedrill.cluster.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.cluster.nodes import files
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.system import dry_run, paths
+from kubedrill.system import dry_run, formats, paths
 from kubedrill.system.errors import BuildFailed, InvalidSpec, KubedrillError, NotFound
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -72,7 +71,7 @@ def load(
                 todo=["to load it anyway, leave out --kubernetes"],
             )
         built = _with_local_names(description, checksums, str(origin))
-        built_fields = TypeAdapter(Built).dump_python(built, mode="json")
+        built_fields = formats.find_adapter(Built).dump_python(built, mode="json")
         description = description.model_copy(update={"built": built_fields})
         change = f"load Kubernetes {description.kubernetes} from {origin} into {engine.name()}"
         dry_run.stop_before_change(change)

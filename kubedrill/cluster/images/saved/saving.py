@@ -12,8 +12,6 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from pydantic import TypeAdapter
-
 from kubedrill.cluster.host import cache, processor
 from kubedrill.cluster.host.docker import engine
 from kubedrill.cluster.images import build
@@ -22,7 +20,7 @@ from kubedrill.cluster.images.nodes import metallb, store
 from kubedrill.cluster.images.saved import loaded, new_file, saved_build
 from kubedrill.cluster.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.cluster.nodes.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.system import paths
+from kubedrill.system import formats, paths
 from kubedrill.system.errors import BuildFailed, KubedrillError, NotFound
 
 # Optional Go programs that kubedrill compiles at first use. A saved build includes those that have
@@ -137,7 +135,7 @@ def _push(docker: Docker, layer: Path, image: str) -> str:
 def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.Description:
     """Write the three archives of a saved build into `directory`, and return its description."""
     programs = _find_compiled_components()
-    fields = TypeAdapter(build.Built).dump_python(built, mode="json")
+    fields = formats.find_adapter(build.Built).dump_python(built, mode="json")
     if re.search(_LOGIN_IN_URL, json.dumps(fields)):
         raise KubedrillError(
             "the list of this build's parts has an address with a login; nothing was saved",

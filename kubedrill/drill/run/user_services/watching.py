@@ -3,11 +3,10 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from pydantic import TypeAdapter
-
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.run.safeguards.stop_when import Limit
+from kubedrill.system import formats
 from kubedrill.system.errors import InvalidSpec
 
 
@@ -74,12 +73,12 @@ class Watching:
                 own_service.require_good_response(service)
 
     def dumps(self) -> str:
-        return _ADAPTER.dump_json(self).decode()
+        return formats.find_adapter(Watching).dump_json(self).decode()
 
     @classmethod
     def loads(cls, text: str) -> Watching:
         """Parse the JSON that `dumps` has written. An empty text gives an empty object."""
-        return _ADAPTER.validate_json(text) if text else cls()
+        return formats.find_adapter(Watching).validate_json(text) if text else cls()
 
 
 def _make_probe_names_unique(services: Sequence[UserService]) -> tuple[UserService, ...]:
@@ -88,6 +87,3 @@ def _make_probe_names_unique(services: Sequence[UserService]) -> tuple[UserServi
     for service in services:
         numbered.append(own_service.make_name_unique(service, numbered))
     return tuple(numbered)
-
-
-_ADAPTER = TypeAdapter(Watching)
