@@ -2,6 +2,7 @@
 
 import ast
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -31,6 +32,7 @@ def read_built_in() -> list[Scenario]:
     return sorted(drills, key=lambda drill: drill.name)
 
 
+@cache
 def _read_outlines(source: bytes) -> list[Scenario]:
     """Return the drills of a file without their code; [] if only an import can tell them."""
     try:

@@ -23,11 +23,18 @@ def tasks() -> ModuleType:
 def program() -> Program:
     """Create the program in which `kubedrill COMMAND` does what `invoke COMMAND` does."""
     from invoke.collection import Collection
+    from invoke.parser.parser import Parser
     from invoke.program import Program
 
     from kubedrill.cli.invoke import print_version
 
     class Kubedrill(Program):
+        def _make_parser(self) -> Parser:
+            """Know only the commands on the line: Invoke copies the flags of all that it knows."""
+            commands = self.collection.tasks
+            named = Collection(*(commands[name] for name in commands if name in self.core.unparsed))
+            return Parser(initial=self.initial_context, contexts=named.to_contexts())
+
         def parse_core_args(self) -> None:
             super().parse_core_args()
             shell = self.args["print-completion-script"].value

@@ -8,6 +8,7 @@ import shutil
 import stat
 import time
 from collections.abc import Iterator, Mapping
+from functools import cache
 from pathlib import Path
 
 from kubedrill.system.errors import KubedrillError
@@ -17,6 +18,7 @@ _PACKAGE = Path(__file__).resolve().parents[1]
 TIMESTAMP = "%Y%m%d-%H%M%S"
 
 
+@cache
 def repository() -> Path:
     """Return the directory that holds images/, scenarios/, tasks.py and Vagrantfile.
 

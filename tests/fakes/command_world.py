@@ -128,9 +128,6 @@ class CommandMachine:
         self._fake_host()
 
         self._program = main.program()
-        # Invoke would inspect all commands again for each line, which takes most of its time.
-        parsers = self._program.namespace.to_contexts()
-        patch.setattr(self._program.namespace, "to_contexts", lambda **_: parsers)
 
     def reset(self, state: str) -> None:
         """Put the machine into one of STATES, with the user's files in the working directory."""

@@ -216,11 +216,8 @@ class FakeNode:
         """A tar of a file or folder, named after the last part of the path, as Docker does it."""
         self._there()
         base = PurePosixPath(path)
-        found = {
-            name: file
-            for name, file in self.disk.items()
-            if base in (PurePosixPath(name), *parents(name))
-        }
+        inside = f"{base}/".replace("//", "/")
+        found = {name: file for name, file in self.disk.items() if f"{name}/".startswith(inside)}
         if not found:
             raise NotFound(f"{self.name} has no {path}")
         buffer = io.BytesIO()

@@ -15,6 +15,15 @@ from kubedrill.system import paths
 def pytest_collection_finish() -> None:
     """Modules and collected tests are never garbage. Searching them again and again is slow."""
     gc.freeze()
+    gc.set_threshold(50_000)
+
+
+@pytest.fixture
+def pytester(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
+    """Leave out what takes most of the time of a small session of pytest."""
+    plugins = "-p no:xdist -p no:unraisableexception -p no:cacheprovider"
+    monkeypatch.setenv("PYTEST_ADDOPTS", f"--assert=plain {plugins}")
+    return pytester
 
 
 @pytest.fixture(scope="session")

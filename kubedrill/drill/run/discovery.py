@@ -5,6 +5,7 @@ import inspect
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 
@@ -122,8 +123,9 @@ def load_drills(directories: Sequence[Path]) -> list[Scenario]:
     return without_replaced(found, lambda drill: drill)
 
 
+@cache
 def load(file: Path) -> ModuleType:
-    """Import a file of drills.
+    """Import a file of drills, once in each process.
 
     Its module has a name of its own, so files of the same name do not clash.
 

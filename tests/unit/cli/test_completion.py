@@ -106,6 +106,7 @@ def test_all_events_and_labs_are_offered() -> None:
     assert {lab.name for lab in catalogue.load_labs()} <= set(complete("course ").split())
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("line", ["down --name ", "shell ", "restore "])
 def test_without_docker_it_is_silent(line: str) -> None:
     argv = [sys.executable, "-m", "kubedrill", "--complete-line", f"kubedrill {line}"]

@@ -56,6 +56,7 @@ def test_literal_values_agree_with_their_sources() -> None:
     assert tuple(EVENTS) == drill_themes.EVENT_NAMES
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("line", "slow_module"),
     [

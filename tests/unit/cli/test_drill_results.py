@@ -283,6 +283,7 @@ def cut_each(directory: Path, **variables: str) -> tuple[Command, int, list[tupl
     return command, status, [(run.get("cut", ""), run["verdict"]) for run in document["drills"]]
 
 
+@pytest.mark.thorough
 def test_each_cut_gets_a_row_and_a_failed_one_its_command(directory: Path) -> None:
     command, status, runs = cut_each(directory, FAIL_AT="s.sh:2@worker-1")
     assert status == 1
@@ -292,11 +293,13 @@ def test_each_cut_gets_a_row_and_a_failed_one_its_command(directory: Path) -> No
     assert "FAILED: of 3 cuts, 1 failed, 2 passed" in command.progress
 
 
+@pytest.mark.thorough
 def test_a_runbook_that_fails_whole_is_not_cut(directory: Path) -> None:
     _, status, runs = cut_each(directory, FAIL_AT="each")
     assert (status, runs) == (1, [("", "failed")])
 
 
+@pytest.mark.thorough
 def test_cuts_that_never_ran_are_no_pass(directory: Path) -> None:
     _, status, runs = cut_each(directory, KILL_AT="s.sh:1")
     assert status == 2

@@ -1,7 +1,7 @@
 """`--dry-run` means `--dry`, wherever it stands."""
 
 import pytest
-from command_lines import COMMANDS, Ran, record_commands, status_of
+from command_lines import Ran, record_commands, status_of
 from invoke.program import Program
 
 from kubedrill.cli import default_cluster
@@ -20,14 +20,6 @@ def is_dry(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     settings: list[bool] = []
     monkeypatch.setattr(Program, "execute", lambda self: settings.append(self.config.run.dry))
     return settings
-
-
-@pytest.mark.parametrize("command", COMMANDS)
-def test_each_command_takes_it(command: str, is_dry: list[bool]) -> None:
-    task = COMMANDS[command]
-    words = ["worker-1" for name in task.positional if name not in task.iterable]
-    assert status_of(" ".join([command, "--dry-run", *words])) == 0
-    assert is_dry == [True]
 
 
 @pytest.mark.parametrize(

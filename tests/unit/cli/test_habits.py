@@ -219,6 +219,7 @@ def test_the_name_in_a_file_goes_before_the_variable(
         up_command.up(Console(), str(tmp_path / "a.yaml"), {}, source="auto", keep=False)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "line", ["invoke --list", "kubedrill --list", "kubedrill --help", "invoke up --help"]
 )

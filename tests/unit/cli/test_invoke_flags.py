@@ -47,7 +47,7 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ran]:
 
 def status_of(*typed: str) -> int:
     try:
-        Program(namespace=Collection.from_module(tasks)).run(["invoke", *typed])
+        main.program().run(["kubedrill", *typed])
     except SystemExit as ended:
         return int(ended.code or 0)
     return 0
@@ -57,7 +57,7 @@ def status_of(*typed: str) -> int:
 def test_dry_runs_only_what_reads(
     command: str, ran: Ran, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert status_of(command, "--dry", *WORDS.get(command, ())) == 0
+    assert status_of(command, "--dry-run", *WORDS.get(command, ())) == 0
     assert [name for name, _ in ran] == ([command] if command in ONLY_READ else [])
     assert ("nothing was changed: this would" in capsys.readouterr().out) is (
         command not in ONLY_READ
@@ -120,7 +120,7 @@ def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> 
 def test_h_is_help(typed: str, ran: Ran, capsys: pytest.CaptureFixture[str]) -> None:
     assert (status_of(*typed.split()), ran) == (0, [])
     output = capsys.readouterr().out
-    assert output.startswith("Usage:")
+    assert output.startswith("Usage: kubedrill ")
     assert "-h" not in output.replace(",", " ").split()
 
 

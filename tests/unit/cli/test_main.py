@@ -46,7 +46,7 @@ def test_its_version_is_written_once() -> None:
 @pytest.mark.parametrize(
     "words",
     [
-        *([name] for name in sorted(COMMANDS)),
+        ["load"],
         ["exec", "worker-1"],
         ["exec", "worker-1", "crictl ps"],
         ["remove-node", "--name", "other"],

@@ -7,6 +7,8 @@ import pytest
 
 from kubedrill.system import shell
 
+pytestmark = pytest.mark.thorough
+
 SCRIPT = "open('script-ran', 'w').close()\nraise SystemExit('usage: rotate')\n"
 DRILL = '\n@scenario()\ndef mine(lab):\n    """Break mine."""\n'
 IMPORT = "from kubedrill.api import scenario\n"

@@ -162,6 +162,7 @@ def test_a_missing_word_is_asked_for(
     assert calls == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["invoke", "kubedrill"])
 def test_in_both_programs(name: str, tmp_path: Path) -> None:
     """`invoke` has read the command line when it loads tasks.py."""

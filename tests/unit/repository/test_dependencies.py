@@ -10,11 +10,8 @@ from collections.abc import Iterator
 from importlib.metadata import packages_distributions
 from pathlib import Path
 
-import pytest
-
 from kubedrill.system import paths
 
-pytestmark = pytest.mark.thorough
 ROOT = paths.repository()
 
 

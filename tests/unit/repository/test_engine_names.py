@@ -4,11 +4,8 @@ import ast
 import re
 from pathlib import Path
 
-import pytest
-
 from kubedrill.system import paths
 
-pytestmark = pytest.mark.thorough
 PACKAGE = paths.repository() / "kubedrill"
 NAMES_DOCKER = re.compile(r"\bDocker\b(?! Desktop| or Podman)|\bdocker [a-z]+ ")
 # Modules that speak of Docker itself: its daemon, contexts and files, or a peer that needs it.

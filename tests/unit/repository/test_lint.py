@@ -9,7 +9,6 @@ import pytest
 
 from kubedrill.system import paths, shell
 
-pytestmark = pytest.mark.thorough
 ROOT = paths.repository()
 PYTHON = ["kubedrill", "tests", "tasks.py", "setup.py"]
 

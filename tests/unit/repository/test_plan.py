@@ -29,7 +29,6 @@ class Collector:
         return (yield)
 
 
-@pytest.mark.thorough
 def test_the_plans_of_this_repository(pytester: pytest.Pytester) -> None:
     """One test, since collecting takes seconds."""
     collector = Collector()

@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import annotations
+import calm_host
 import deadline
 import pytest
 from planning import changes, estimates, plugin
@@ -43,6 +44,7 @@ class Checkout:
             self.write(file, text)
         shutil.copy(paths.repository() / "tests" / "conftest.py", self.tests)
         monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+        monkeypatch.setattr(calm_host, "PATIENCE", 0)
         for variable in (deadline.VARIABLE, "GITHUB_ACTIONS"):
             monkeypatch.delenv(variable, raising=False)
 

@@ -37,7 +37,6 @@ def test_the_command_lines_parse(monkeypatch: pytest.MonkeyPatch) -> None:
     assert refused == []
 
 
-@pytest.mark.thorough
 def test_the_examples_and_copies_of_the_drills_type_check(tmp_path: Path) -> None:
     examples = shutil.copytree(MANUAL, tmp_path / "manual")
     # In the repository, mypy finds the package, and shares its cache with the test of its types.

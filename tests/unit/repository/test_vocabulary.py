@@ -11,7 +11,6 @@ import pytest
 
 from kubedrill.system import paths
 
-pytestmark = pytest.mark.thorough
 ROOT = paths.repository()
 # Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum;
 # prebuilt; upstream; directory; fix; proxy; fake; event log; is available; FAIL.

@@ -8,7 +8,7 @@ import contextlib
 import copy
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -257,6 +257,7 @@ def _load_pod(text: str) -> dict[str, Any] | None:
     return None
 
 
+@lru_cache  # waits read the same manifests again and again
 def _read_pod_name(text: str) -> tuple[str, str] | None:
     """Return the namespace and the name of a manifest's pod; None if it describes no pod."""
     metadata = (_load_pod(text) or {}).get("metadata")

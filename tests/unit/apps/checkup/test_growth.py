@@ -144,6 +144,7 @@ def count_calls(release: Release, count: int, directory: Path) -> Counter[str]:
     return calls
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "release",
     [

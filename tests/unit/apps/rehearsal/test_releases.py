@@ -248,6 +248,7 @@ def test_helm_reaches_no_other_cluster_and_ends_with_its_block(
     assert running.result().status == -signal.SIGKILL
 
 
+@pytest.mark.thorough
 def test_helm_ends_when_kubedrill_is_killed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -2,7 +2,6 @@
 
 import errno
 import os
-import sys
 import tarfile
 from collections.abc import Callable
 from dataclasses import make_dataclass
@@ -12,6 +11,7 @@ from typing import Any, NoReturn
 
 import pytest
 import saved_builds
+from command_lines import status_of
 from tars import tar_of_texts
 
 from kubedrill.cli.commands import host
@@ -24,7 +24,7 @@ from kubedrill.cluster.images.nodes import metallb, store
 from kubedrill.cluster.images.saved import loaded, loading, new_file, saved_build, saved_location
 from kubedrill.cluster.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.cluster.operate.add_ons import upstream
-from kubedrill.system import paths, shell
+from kubedrill.system import paths
 from kubedrill.system.errors import InvalidSpec, KubedrillError
 
 DIGEST = f"sha256:{'ab' * 32}"
@@ -191,9 +191,9 @@ def test_only_real_changes_make_another_version(
 @pytest.mark.parametrize(
     "flags", ["--load a.tar --save b.tar", "--load a.tar --box", "--save a.tar --probe-image b.tar"]
 )
-def test_no_flag_is_silently_ignored(flags: str) -> None:
-    result = shell.run([sys.executable, "-m", "kubedrill", "build", *flags.split()], check=False)
-    assert (result.status, "cannot be combined" in result.stderr) == (1, True)
+def test_no_flag_is_silently_ignored(flags: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert status_of(f"build {flags}") == 1
+    assert "cannot be combined" in capsys.readouterr().err
 
 
 def test_names_come_from_the_contents_and_not_from_the_description() -> None:

@@ -68,7 +68,7 @@ class Imports:
         self.pinned: set[str] = set()
         self.failing: set[str] = set()
         self.before: Callable[[FakeNode], object] = lambda _: None
-        self.unseen = 1  # looks until the kubelet sees an image
+        self.unseen = 0  # looks until the kubelet sees an image
         self.folder = Path()
         self._lock = threading.Lock()
 
@@ -241,6 +241,14 @@ def test_a_folder_that_is_called_like_an_image(
     assert imports.taken == on_both("docker.io/library/app:1")
     with pytest.raises(NotFound, match="the directory other is no OCI layout"):
         run("other", nodes)
+
+
+def test_a_kubelet_that_sees_an_image_late_is_awaited(
+    nodes: list[FakeNode], imports: Imports
+) -> None:
+    imports.unseen = 1
+    run("app:1", nodes)
+    assert imports.taken == on_both("docker.io/library/app:1")
 
 
 def test_an_image_that_the_kubelet_never_sees(

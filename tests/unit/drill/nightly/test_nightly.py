@@ -102,8 +102,8 @@ class TestOurs:
         for group in groups:
             words = settings.parse(settings.words(group.settings))
             within = [drills[name].within(words) for name in group.drills]
-            for first in within:
-                there = first.spec("x")
+            specs = [first.spec("x") for first in within]
+            for there in {spec.model_dump_json(): spec for spec in specs}.values():
                 assert there.hollow == max(
                     drills[name].needs.get("hollow", 0) for name in group.drills
                 )

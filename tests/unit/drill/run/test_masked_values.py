@@ -144,6 +144,7 @@ def test_a_traceback_has_none() -> None:
     assert result.stderr.endswith("base 10: '<secret>'\n")
 
 
+@pytest.mark.thorough
 def test_the_process_of_the_drills_knows_the_variables_of_a_night(tmp_path: Path) -> None:
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios" / "conftest.py").write_text(
