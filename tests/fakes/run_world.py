@@ -102,7 +102,7 @@ class World:
         self.did.append("look")
         return SimpleNamespace(healthy=self.healthy, summary="answers")
 
-    def collect(self, nodes: Sequence[Any], folder: Path) -> list[str]:
+    def collect(self, nodes: Sequence[Any], folder: Path, held: str) -> list[str]:
         assert len(nodes) == 2
         folder.mkdir()
         self.did.append("logs")

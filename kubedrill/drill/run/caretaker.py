@@ -60,7 +60,7 @@ class Caretaker:
         cluster: Cluster,
         console: Console,
         read_status: Callable[[Cluster], status.ClusterStatus] = status.cluster_status,
-        collect_logs: Callable[[Sequence[Node], Path], object] = logs.collect,
+        collect_logs: Callable[[Sequence[Node], Path, str], object] = logs.collect,
     ) -> None:
         self._read_status = read_status
         self._collect_logs = collect_logs
@@ -69,6 +69,7 @@ class Caretaker:
         # The namespaces that `clear` may delete. Empty until `prepare` has checked their labels.
         self._own_namespaces: list[str] = []
         self._skips_cleanup = False
+        self._held_logs = ""
         # The user's network plugin with its version, once `prepare` has found one.
         self.plugin = ""
         # As in `DrillRequest`.
@@ -109,7 +110,11 @@ class Caretaker:
 
     def keep_logs(self, folder: Path) -> None:
         """Save the logs of all nodes in a directory. Called for runs that have not passed."""
-        self._collect_logs(self.cluster.nodes, folder)
+        self._collect_logs(self.cluster.nodes, folder, self._held_logs)
+
+    def _hold_pod_logs(self) -> None:
+        nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
+        self._held_logs = logs.hold_pod_logs(nodes)
 
     def read_warnings(self, now: Callable[[], float]) -> Sequence[LogLine]:
         """Return the warnings and errors that components have logged during the run."""
@@ -130,6 +135,7 @@ class Caretaker:
             Busy: another run is measuring the cluster.
         """
         self._report_imported_settings(lab)
+        lab.internal.before_baseline = self._hold_pod_logs
         if not self.cluster.spec.has_flannel:
             self.plugin = str(lab.read(lab.api.plugin) or "")
 

@@ -352,6 +352,7 @@ class Lab:
             if self.internal.is_dns_moving:
                 baseline.await_coredns(self)
             baseline.await_cluster(self, self.cluster)
+        self.internal.before_baseline()
         if self.probe_limits.hello_linger_seconds:
             # No request may fail, but any end of a pod of CoreDNS can cost a lookup.
             self.monitor.hello_address = baseline.read_hello_address(self)

@@ -5,6 +5,7 @@ import contextlib
 import gzip
 import io
 import itertools
+import secrets
 import tarfile
 import zlib
 from collections.abc import Callable, Sequence
@@ -23,9 +24,10 @@ _PIECE_BYTES = 16 * 2**20
 _OVERLAP_BYTES = 2 * 2**20
 _JOURNAL_FILE = "journal.txt"
 _CONSOLE_FILE = "console.txt"
+_POD_LOGS = "/var/log/pods"
 # The trees to copy. /etc/kubernetes/pki and the kubeconfigs are left out, because they hold keys.
 _TREES = (
-    "/var/log/pods",
+    _POD_LOGS,
     "/var/log/kubedrill",
     "/etc/kubernetes/manifests",
     "/etc/cni/net.d",
@@ -38,6 +40,15 @@ for tree; do
     echo
 done
 """
+_HELD_LOGS = "/var/log/kubedrill-held"
+# A hard link gets all further lines, and outlasts the pod. Its arguments are the directory of all
+# links, the logs of pods, and the new tree.
+_HOLD = """
+set -e
+rm -rf "$1"
+mkdir -p "${3%/*}"
+cp --archive --link "$2" "$3"
+"""
 # (output file, command) for the commands that record the state of a running node.
 _STATE_COMMANDS = (
     ("crictl-ps.txt", ["crictl", "ps", "--all"]),
@@ -47,8 +58,27 @@ _STATE_COMMANDS = (
 )
 
 
-def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
+def hold_pod_logs(nodes: Sequence[Node]) -> str:
+    """Keep the logs of the present pods on their nodes: a kubelet deletes them with the pod.
+
+    Return the tree that has them, for `collect`. Its name is new each time, since an earlier tree
+    may have secrets that this process does not know, and so cannot mask.
+    """
+    tree = f"{_HELD_LOGS}/{secrets.token_hex(4)}/pods"
+
+    def hold(node: Node) -> None:
+        with contextlib.suppress(KubedrillError):  # a node that is down has no running pod
+            node.run(["sh", "-c", _HOLD, "sh", _HELD_LOGS, _POD_LOGS, tree], show=False, timeout=20)
+
+    parallel.each(hold, nodes)
+    return tree
+
+
+def collect(nodes: Sequence[Node], folder: Path, held: str = "") -> list[str]:
     """Write the logs of nodes to a directory, with one subdirectory for each node.
+
+    Args:
+        held: a result of `hold_pod_logs`.
 
     Returns:
         One line for each log that could not be read.
@@ -65,7 +95,9 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
             evidence=[str(error)],
             todo=["choose another directory: --out DIRECTORY"],
         ) from error
-    problems = parallel.each(lambda node: _collect(node, folder / node.name), nodes, limit=4)
+    # Both trees of pods unpack into one directory, where the newer files must win.
+    trees = (held, *_TREES) if held else _TREES
+    problems = parallel.each(lambda node: _collect(node, trees, folder / node.name), nodes, limit=4)
     return list(itertools.chain.from_iterable(problems))
 
 
@@ -76,14 +108,14 @@ def _require_only_logs(directory: Path) -> None:
         raise FileExistsError(f"{directory} has other content")
 
 
-def _collect(node: Node, directory: Path) -> list[str]:
+def _collect(node: Node, trees: Sequence[str], directory: Path) -> list[str]:
     """Write one node's logs to a directory, and return a line for each log that was unreadable."""
     # Logs of pods and command lines of processes may contain secrets.
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         return [
             *_save_system_logs(node, directory),
-            *_save_trees(node, directory),
+            *_save_trees(node, trees, directory),
             *_save_state(node, directory),
         ]
     finally:
@@ -135,12 +167,12 @@ def _save_system_logs(node: Node, directory: Path) -> list[str]:
     return problems
 
 
-def _save_trees(node: Node, directory: Path) -> list[str]:
-    """Copy the paths in _TREES from a node, and return the problems."""
+def _save_trees(node: Node, trees: Sequence[str], directory: Path) -> list[str]:
+    """Copy files and directories from a node, and return the problems."""
     problems = []
     # Read all trees with one command if possible. Otherwise read them one by one.
-    tars_by_tree = _pack_trees(node)
-    for tree in _TREES:
+    tars_by_tree = _pack_trees(node, trees)
+    for tree in trees:
         try:
             tar = tars_by_tree[tree] if tars_by_tree else node.read_tree(tree)
             if tar:
@@ -165,7 +197,7 @@ def _save_state(node: Node, directory: Path) -> list[str]:
     return []
 
 
-def _pack_trees(node: Node) -> dict[str, bytes]:
+def _pack_trees(node: Node, trees: Sequence[str]) -> dict[str, bytes]:
     """Return {tree: its tar}, read with a single command. A missing tree has an empty tar.
 
     This is faster than a single `read_tree`, but needs a running node. Return {} on any failure.
@@ -173,9 +205,9 @@ def _pack_trees(node: Node) -> dict[str, bytes]:
     # Ignore errors here: the caller falls back to `read_tree`, which reports them.
     with contextlib.suppress(KubedrillError, ValueError):
         if node.state() == "running":
-            result = node.run(["sh", "-c", _PACK, "sh", *_TREES], show=False, timeout=60)
+            result = node.run(["sh", "-c", _PACK, "sh", *trees], show=False, timeout=60)
             tars = [base64.b64decode(line, validate=True) for line in result.stdout.splitlines()]
-            return dict(zip(_TREES, tars, strict=True))
+            return dict(zip(trees, tars, strict=True))
     return {}
 
 

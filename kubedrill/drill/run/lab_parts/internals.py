@@ -58,6 +58,7 @@ class LabInternals:
         background: the entries of `notes` that merely explain. They are printed only with
             `--verbose`.
         pause: called once, with the first failure that is known; None to go on.
+        before_baseline: called when the drill's pods run, and nothing is broken yet.
         is_abandoned: whether a signal has ended the drill, and nothing may wait for the cluster.
         spared_node: a control plane that no fault cuts off, and so runs kubectl; '' for any.
     """
@@ -83,6 +84,7 @@ class LabInternals:
         self.is_dns_moving = False
         self.is_abandoned = False
         self.pause: Callable[[str], None] | None = None
+        self.before_baseline: Callable[[], None] = lambda: None
         self.spared_node = ""
         self.expectations: list[Expectation] = []
         self.readings: list[DrillFigure] = []

@@ -33,6 +33,10 @@ def below(folder: Path) -> list[str]:
     return sorted(str(path.relative_to(folder)) for path in folder.rglob("*"))
 
 
+def on_this_machine(_: FakeNode, call: Call) -> Result:
+    return shell.run(call.argv) if call.argv[0] == "sh" else Result(0, "", "")
+
+
 class TestUnpack:
     def test_files_and_folders(self, tmp_path: Path) -> None:
         logs.unpack(tar_of_texts({"pods/a/0.log": "x", "pods/b": "y"}), tmp_path)
@@ -178,10 +182,6 @@ class TestCollect:
         (tmp_path / "config.yaml").write_text("kind: KubeletConfiguration")
         trees = tuple(str(tmp_path / name) for name in ("pods", "config.yaml", "missing"))
         monkeypatch.setattr(logs, "_TREES", trees)
-
-        def on_this_machine(_: FakeNode, call: Call) -> Result:
-            return shell.run(call.argv) if call.argv[0] == "sh" else Result(0, "", "")
-
         provider = FakeProvider(script=on_this_machine)
         provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
         node = provider.create_node(
@@ -191,6 +191,33 @@ class TestCollect:
         kept = tmp_path / "out" / node.name
         assert (kept / "pods" / "etcd" / "0.log").read_bytes() == b"\xff from etcd"
         assert (kept / "config.yaml").read_text() == "kind: KubeletConfiguration"
+
+    @pytest.mark.skipif(sys.platform != "linux", reason="the script needs GNU tools, as nodes have")
+    def test_a_held_log_outlasts_its_pod_but_not_its_run(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        log = tmp_path / "pods" / "shop" / "0.log"
+        log.parent.mkdir(parents=True)
+        monkeypatch.setattr(logs, "_POD_LOGS", str(tmp_path / "pods"))
+        monkeypatch.setattr(logs, "_HELD_LOGS", str(tmp_path / "held"))
+        monkeypatch.setattr(logs, "_TREES", (str(tmp_path / "pods"),))
+        provider = FakeProvider(script=on_this_machine)
+        provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
+        node = provider.create_node(
+            "lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image")
+        )
+        with log.open("w") as output:
+            held = logs.hold_pod_logs([node])
+            output.write("last words")
+        log.unlink()
+
+        def collect(name: str, held: str) -> Path:
+            assert logs.collect([node], tmp_path / name, held) == []
+            return tmp_path / name / node.name / "pods" / "shop" / "0.log"
+
+        assert collect("this run", held).read_text() == "last words"
+        assert not collect("no run", "").exists()
+        assert not collect("next run", logs.hold_pod_logs([node])).exists()
 
     def test_a_node_that_is_gone(self, provider: FakeProvider, tmp_path: Path) -> None:
         gone, other = provider.nodes("lab")
