@@ -22,6 +22,10 @@ from kubedrill.system.wait import Clock, until
 
 # Seconds for one call of `kubectl rollout status`, which itself waits for the rollout's end.
 _ROLLOUT_SECONDS = 5
+_LOAD_THE_IMAGE = (
+    "its node lacks the image: check the name, and load it with `kubedrill load`, "
+    "or in a drill with `lab.load_image`"
+)
 # The Event reason with which a controller reports that it could not create a pod.
 _REFUSAL_REASON = "FailedCreate"
 # Reasons of Events by which the cluster autoscaler and Karpenter announce a node for a pod.
@@ -146,7 +150,9 @@ class MissingPods:
 
     def _explain_not_started(self, pod: PodSnapshot, *, is_grace_over: bool) -> KubedrillError:
         command = f"kubectl --namespace {pod.namespace} describe pod {pod.name}"
-        todo = [refusals.ReadOnlyHint(f"see: {command}")]
+        todo: list[str] = [refusals.ReadOnlyHint(f"see: {command}")]
+        if pod.lacks == "image" and not self.foreign:
+            todo.insert(0, _LOAD_THE_IMAGE)
         is_hopeless = self.foreign and is_grace_over and pod.lacks == "image"
         error_class = Hopeless if is_hopeless else KubedrillError
         return error_class(f"the pod {pod.name} does not start: {pod.why}", todo=todo)

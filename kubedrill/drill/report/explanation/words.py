@@ -67,7 +67,7 @@ WORDS = {
     ),
     "pod-not-ready": ChangeWords("{pod} ceased to be ready", 5, _POD_ENDS),
     "pod-deleted": ChangeWords("{pod} was deleted", 6),
-    "pod-evicted": ChangeWords("{pod} was evicted ({detail})", 6),
+    "pod-evicted": ChangeWords("{pod} was evicted ({detail})", 7),
     "pod-gone": ChangeWords("{pod} was gone", 1),
     "container-ended": ChangeWords("{pod} ended its container {detail}", 2),
     "container-failed": ChangeWords("{pod} lost its container {detail}", 8, _POD_ENDS),

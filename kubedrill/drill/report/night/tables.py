@@ -7,7 +7,7 @@ from kubedrill.drill.report.night.model import NightTable, ShownCell
 from kubedrill.drill.results.nights import CellKey, NightCell
 
 # The heading of a table without variants.
-ONLY_COLUMN = "result"
+ONLY_COLUMN = "Result"
 # More columns do not fit into a page or a terminal.
 _MAX_COLUMNS = 6
 _MAX_AXES_IN_HEADING = 2

@@ -1,6 +1,7 @@
 """Why pods are missing: what Kubernetes wrote, as it writes it, and what helps."""
 
 import time
+from dataclasses import replace
 from typing import Any, cast
 
 import pytest
@@ -237,6 +238,12 @@ def test_a_container_that_does_not_start(api: Api) -> None:
     assert found.what.startswith(
         'the pod shop-1 does not start: Container image "x:1" is not present'
     )
+
+
+def test_a_missing_image_is_named_as_the_cause(api: Api) -> None:
+    waiting = pod("shop-1", "ErrImagePull: no such host", "lab-worker-1")
+    api.there = [replace(waiting, lacks="image")]
+    assert "lab.load_image" in api.why("shop").todo[0]
 
 
 def test_an_api_that_does_not_answer_gives_no_reason(api: Api) -> None:
