@@ -164,15 +164,10 @@ def _usual_signals(request: pytest.FixtureRequest) -> Generator[None]:
 
 
 @pytest.fixture(autouse=True)
-def _no_signal_has_come(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A process remembers its signals for good, and they would end the waits of later tests."""
+def _forget_earlier_tests(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A process remembers signals and secrets for good. They would end waits, and mask texts."""
     monkeypatch.setattr(endings, "_first_signal", None)
     monkeypatch.setattr(endings, "_is_urgent", False)
-
-
-@pytest.fixture(autouse=True)
-def _nothing_is_masked() -> None:
-    """An earlier test may have registered a secret."""
     masks.SECRETS.clear()
     masks.HOSTS.clear()
 

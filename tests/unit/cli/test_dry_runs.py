@@ -76,8 +76,8 @@ ROWS = {
     ),
     "logs": Row(("", "--out new"), ("--out web.tar", "--out web.tar/x"), (NAME,)),
     "matrix": Row(
-        ("--run", "--run --out new"),
-        ("--run --out web.tar", "--join new"),
+        ("--run --shard 1/9", "--run --shard 2/9 --out new"),
+        ("--run", "--run --out web.tar", "--join new"),
         flags=("--shard x|--shard 1/9", "--job x", "--night x|--night 1", "--plan x"),
     ),
     "measure": Row(("",), flags=(NAME, "--for x|--for 1s")),

@@ -142,7 +142,7 @@ class TestCollection:
         assert fakes.names() == ran
         assert result.ret == (pytest.ExitCode.OK if ran else pytest.ExitCode.NO_TESTS_COLLECTED)
 
-    @pytest.mark.parametrize("package", [False, True])
+    @pytest.mark.parametrize("package", [False, pytest.param(True, marks=pytest.mark.thorough)])
     @pytest.mark.parametrize("mode", ["prepend", "importlib"])
     def test_a_copied_drill_runs_instead_of_ours(
         self, pytester: pytest.Pytester, fakes: Fakes, mode: str, package: bool

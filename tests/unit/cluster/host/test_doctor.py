@@ -215,6 +215,7 @@ def test_where_docker_is_silent_the_table_says_so(
     """The first thing that somebody runs whose machine has nothing yet."""
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/nobody.sock")
     monkeypatch.setattr(doctor.go_toolchain, "find_installed", lambda: ())
+    monkeypatch.setattr(doctor, "_archive_offers_systemd", lambda: True)
     monkeypatch.setattr(official_packages, "unreachable", lambda: ())
     assert machine_commands.doctor(Console(), None, None, None, as_json=False) == 1
     assert "run: kubedrill setup" in capsys.readouterr().out

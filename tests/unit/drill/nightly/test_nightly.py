@@ -215,11 +215,12 @@ class TestOurs:
 
     @pytest.mark.usefixtures("planned")
     def test_running_ends_with_a_table(
-        self, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+        self, capsys: Capture, monkeypatch: pytest.MonkeyPatch, plan: plan.MatrixPlan
     ) -> None:
+        job = next(job for job in plan.jobs if "drain" in job.drills)
         monkeypatch.setattr(host, "setup", lambda *_: None)
         FakeChild(monkeypatch, drain=DrillOutcome("drain", "failed", reason="why", with_cluster=3))
-        assert matrix.run(Console(), shard="1/2", job="") == 1
+        assert matrix.run(Console(), shard="", job=job.name) == 1
         printed = capsys.readouterr().out
         assert re.search(r" +drain +failed +3 s +why", printed)
         assert re.search(r"\d+ passed, \d+ failed, 0 inconclusive$", printed)

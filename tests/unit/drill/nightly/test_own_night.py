@@ -217,6 +217,7 @@ class TestPaths:
         assert requests["maintenance"].runbook.file == project / "ops" / "patch.sh"
         assert Path.cwd() == project.parent
 
+    @pytest.mark.thorough
     def test_the_drills_run_in_the_directory_of_the_file(self, project: Path) -> None:
         (project / "scenarios").mkdir()
         (project / "scenarios" / "mine.py").write_text(OWN_DRILL)

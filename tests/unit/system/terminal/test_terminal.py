@@ -41,6 +41,7 @@ def on_terminal(*lines: str) -> str:
     return written.decode()
 
 
+@pytest.mark.thorough
 def test_a_silent_step_is_shown_in_one_line_that_is_erased() -> None:
     written = on_terminal("with console.step('a ' + 60 * 'x'): pause(2)")
     shown, last = written.split(LEAVE)
@@ -49,6 +50,7 @@ def test_a_silent_step_is_shown_in_one_line_that_is_erased() -> None:
     assert "waiting" not in last
 
 
+@pytest.mark.thorough
 def test_a_passing_line_stays_text_and_leaves_no_trace() -> None:
     written = on_terminal(
         r"console.say(Passing('[b]a\x1bc\n##[x]'))", "pause(2)", "console.line('done')"
@@ -59,12 +61,14 @@ def test_a_passing_line_stays_text_and_leaves_no_trace() -> None:
     assert last == "done\r\n"
 
 
+@pytest.mark.thorough
 def test_the_cursor_is_never_left_hidden() -> None:
     written = on_terminal("pause(2)", "import os; os._exit(0)")
     assert "working" in written
     assert HIDE_CURSOR not in written.replace(HIDE_CURSOR + SHOW_CURSOR, "")
 
 
+@pytest.mark.thorough
 def test_another_process_has_the_terminal_to_itself() -> None:
     written = on_terminal("shell.interactive(['sh', '-c', 'printf a; sleep 2; printf b'])")
     assert written.split(LEAVE)[-1] == "ab"
