@@ -151,6 +151,8 @@ def _blame_balancer(
     cause = (
         f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
     )
+    if run.endpoint.failovers:  # this is the drill that finds the setting
+        return CauseAndCure(cause)
     # `run.endpoint.name` is set if the user supplied the load balancer's configuration.
     if not run.endpoint.name:
         return CauseAndCure(cause, NextStep("let the load balancer check its servers more often"))
