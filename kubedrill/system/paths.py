@@ -1,6 +1,7 @@
 """Directories of the checkout, and of caches and state (XDG), and the one way to store a file."""
 
 import contextlib
+import functools
 import errno
 import os
 import shlex
@@ -8,7 +9,6 @@ import shutil
 import stat
 import time
 from collections.abc import Iterator, Mapping
-from functools import cache
 from pathlib import Path
 
 from kubedrill.system.errors import KubedrillError
@@ -18,7 +18,7 @@ _PACKAGE = Path(__file__).resolve().parents[1]
 TIMESTAMP = "%Y%m%d-%H%M%S"
 
 
-@cache
+@functools.cache
 def repository() -> Path:
     """Return the directory that holds images/, scenarios/, tasks.py and Vagrantfile.
 
