@@ -1,8 +1,8 @@
 """Directories of the checkout, and of caches and state (XDG), and the one way to store a file."""
 
 import contextlib
-import functools
 import errno
+import functools
 import os
 import shlex
 import shutil
