@@ -63,6 +63,7 @@ class World:
             self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
         )
         self.stopped = False
+        self.held_logs = ""
         self.waited: list[tuple[float, float]] = []
         self.throttled: list[tuple[float, float]] = []
         self.events: list[dict[str, Any]] = []
@@ -105,6 +106,7 @@ class World:
     def collect(self, nodes: Sequence[Any], folder: Path, held: str) -> list[str]:
         assert len(nodes) == 2
         folder.mkdir()
+        self.held_logs = held
         self.did.append("logs")
         return []
 

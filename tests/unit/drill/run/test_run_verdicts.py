@@ -103,6 +103,13 @@ def test_a_fault_that_is_never_entered_is_named_with_its_line(
     )
 
 
+def test_the_logs_that_the_baseline_has_held_are_saved(world: World) -> None:
+    world.run(unmet)
+    calls = world.provider.node("lab-worker-1").calls
+    assert world.held_logs
+    assert any(world.held_logs in call.argv for call in calls)
+
+
 def test_a_fault_may_be_entered_later(world: World) -> None:
     def body(lab: Lab) -> None:
         fault = lab.fault(KUBELET)
