@@ -84,7 +84,7 @@ def _write_step(result: Any, state: str) -> None:
         "command": " ".join(_as_texts(command)) if module in _COMMAND_MODULES else "",
         "notifies": _as_texts(fields.get("notify")) if state == "changed" else [],
         "handles": [*_list_names(task), *_as_texts(task.listen)] if is_handler else [],
-        "register": task.register if isinstance(task.register, str) else "",
+        "registers": _list_registered(task),
         "conditions": _as_texts(task.when),
     }
     with _STEPS.open("a") as log:
@@ -94,6 +94,11 @@ def _write_step(result: Any, state: str) -> None:
 def _as_texts(value: Any) -> list[str]:
     """Return a keyword that takes one text or a list."""
     return [str(item) for item in (value if isinstance(value, list) else [value]) if item]
+
+
+def _list_registered(task: Any) -> list[str]:
+    """Return the variables of `register`. In 2.22 it is a mapping, even if the file has a name."""
+    return _as_texts(list(task.register) if isinstance(task.register, dict) else task.register)
 
 
 def _list_names(task: Any) -> list[str]:

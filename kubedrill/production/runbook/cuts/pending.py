@@ -77,7 +77,8 @@ def _find_lost_follow_ups(
     first: Sequence[RunbookStep], second: Sequence[RunbookStep]
 ) -> dict[str, str]:
     """Return why each task with a condition such as `when: result.changed` never ran."""
-    changers = {step.register: step.task for step in first if step.state == "changed"}
+    changes = [step for step in first if step.state == "changed"]
+    changers = {variable: step.task for step in changes for variable in step.registers}
     reached = {step.place for step in first}
     done = {step.place for step in second if step.has_ended_well}
     lost = {}

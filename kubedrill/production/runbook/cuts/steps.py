@@ -38,7 +38,7 @@ class RunbookStep:
         command: its text, if it runs a command. It may hold secrets.
         notifies: the names under which it notifies handlers.
         handles: for a handler, the names under which it is notified.
-        register: the variable that gets its result.
+        registers: the variables that get its result.
         conditions: those of `when`.
     """
 
@@ -50,7 +50,7 @@ class RunbookStep:
     command: str = ""
     notifies: tuple[str, ...] = ()
     handles: tuple[str, ...] = ()
-    register: str = ""
+    registers: tuple[str, ...] = ()
     conditions: tuple[str, ...] = ()
 
     @property

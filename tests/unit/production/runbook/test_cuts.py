@@ -120,8 +120,8 @@ def list_forgotten(
     return [flaw.problem for flaw in pending.list_forgotten(runs)]
 
 
-CHANGE = step("Set", "changed", notifies=("Restart kubelet",), register="config")
-NO_CHANGE = step("Set", "ok", register="config")
+CHANGE = step("Set", "changed", notifies=("Restart kubelet",), registers=("config",))
+NO_CHANGE = step("Set", "ok", registers=("config",))
 HANDLER = step("Restart kubelet", "changed", handles=("Restart kubelet",))
 
 
