@@ -203,7 +203,7 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
     except CommandFailed as error:
         raise BuildFailed(
             f"{component.title()} {component.version} could not be built".replace("  ", " "),
-            evidence=error.evidence,
+            evidence=_leave_out_package_names(error).evidence,
             todo=[
                 f"see Go's whole output: {log}",
                 (
@@ -214,6 +214,12 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
         ) from error
     for old, new in component.rename:
         (target / old).rename(target / new)
+
+
+def _leave_out_package_names(error: CommandFailed) -> CommandFailed:
+    """Go names each package that it compiles, also those after the one that has failed."""
+    messages = [line for line in error.output.splitlines() if " " in line]
+    return CommandFailed(error.command, error.status, "\n".join(messages), error.where)
 
 
 def _build_variables(component: GoComponent, compiler: str) -> dict[str, str]:

@@ -168,12 +168,13 @@ class TestBuild:
             if argv[1] == "list":
                 return shell.Result(1, "", "no module")
             (Path(argv[argv.index("-o") + 1]) / "half").write_text("x")
-            raise CommandFailed("go build", 1, "undefined: x", "this machine")
+            output = "flag\nundefined: x\n" + "os/signal\n" * 30  # Go goes on with other packages
+            raise CommandFailed("go build", 1, output, "this machine")
 
         monkeypatch.setattr(shell, "run", run)
         with pytest.raises(BuildFailed) as caught:
             components.build("thing", GO, lambda _: None)
-        assert "undefined: x" in str(caught.value)
+        assert list(caught.value.evidence) == ["$ go build", "undefined: x"]
         assert "build-thing.log" in str(caught.value)
         kept = [path for path in (folder.parent.parent / "cache").rglob("*") if path.is_file()]
         assert [path for path in kept if path.suffix != ".lock"] == []
