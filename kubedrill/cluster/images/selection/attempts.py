@@ -21,7 +21,7 @@ from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec
 
 # The CPU time, in minutes, that it takes to compile Kubernetes.
-_COMPILING_CORE_MINUTES = 18
+_COMPILING_CORE_MINUTES = 22
 
 
 def compiling_minutes() -> int:
