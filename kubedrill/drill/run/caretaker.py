@@ -112,9 +112,9 @@ class Caretaker:
         """Save the logs of all nodes in a directory. Called for runs that have not passed."""
         self._collect_logs(self.cluster.nodes, folder, self._held_logs)
 
-    def _hold_pod_logs(self) -> None:
+    def _hold_pod_logs(self, lab: Lab) -> None:
         nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
-        self._held_logs = logs.hold_pod_logs(nodes)
+        self._held_logs = logs.hold_pod_logs(nodes, lab.say)
 
     def read_warnings(self, now: Callable[[], float]) -> Sequence[LogLine]:
         """Return the warnings and errors that components have logged during the run."""
@@ -135,7 +135,7 @@ class Caretaker:
             Busy: another run is measuring the cluster.
         """
         self._report_imported_settings(lab)
-        lab.internal.before_baseline = self._hold_pod_logs
+        lab.internal.before_baseline = lambda: self._hold_pod_logs(lab)
         if not self.cluster.spec.has_flannel:
             self.plugin = str(lab.read(lab.api.plugin) or "")
 

@@ -58,7 +58,7 @@ _STATE_COMMANDS = (
 )
 
 
-def hold_pod_logs(nodes: Sequence[Node]) -> str:
+def hold_pod_logs(nodes: Sequence[Node], warn: Callable[[str], None]) -> str:
     """Keep the logs of the present pods on their nodes: a kubelet deletes them with the pod.
 
     Return the tree that has them, for `collect`. Its name is new each time, since an earlier tree
@@ -67,8 +67,11 @@ def hold_pod_logs(nodes: Sequence[Node]) -> str:
     tree = f"{_HELD_LOGS}/{secrets.token_hex(4)}/pods"
 
     def hold(node: Node) -> None:
-        with contextlib.suppress(KubedrillError):  # a node that is down has no running pod
+        try:
             node.run(["sh", "-c", _HOLD, "sh", _HELD_LOGS, _POD_LOGS, tree], show=False, timeout=20)
+        except KubedrillError as error:
+            cause = error.evidence[-1] if error.evidence else error.what
+            warn(f"logs of deleted pods may be missing for {node.name}: {cause}")
 
     parallel.each(hold, nodes)
     return tree
@@ -223,7 +226,7 @@ def unpack(tree: bytes, folder: Path) -> None:
 def texts_of(tree: bytes) -> dict[str, str]:
     """Return the text of each file in a tar, by the file's name in the tar."""
     texts = {}
-    with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
+    with tarfile.TarFile(fileobj=io.BytesIO(tree)) as tar:
         for member in tar:
             file = tar.extractfile(member)
             if file is not None:

@@ -207,7 +207,7 @@ class TestCollect:
             "lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image")
         )
         with log.open("w") as output:
-            held = logs.hold_pod_logs([node])
+            held = logs.hold_pod_logs([node], pytest.fail)
             output.write("last words")
         log.unlink()
 
@@ -217,7 +217,15 @@ class TestCollect:
 
         assert collect("this run", held).read_text() == "last words"
         assert not collect("no run", "").exists()
-        assert not collect("next run", logs.hold_pod_logs([node])).exists()
+        assert not collect("next run", logs.hold_pod_logs([node], pytest.fail)).exists()
+
+    def test_logs_that_cannot_be_held_are_named(self) -> None:
+        full_disk = Result(1, "", "mkdir: No space left on device")
+        nodes = FakeProvider(script=lambda *_: full_disk).lab(1, 0).nodes
+        warnings: list[str] = []
+        logs.hold_pod_logs(nodes, warnings.append)
+        missing = "logs of deleted pods may be missing for lab-control-plane-1"
+        assert warnings == [f"{missing}: mkdir: No space left on device"]
 
     def test_a_node_that_is_gone(self, provider: FakeProvider, tmp_path: Path) -> None:
         gone, other = provider.nodes("lab")
