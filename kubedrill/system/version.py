@@ -3,6 +3,8 @@
 setup.py imports this module, so it must not depend on any third-party package.
 """
 
+import functools
+
 import kubedrill
 from kubedrill.system import paths, shell
 from kubedrill.system.errors import CommandFailed, MissingPrerequisite
@@ -11,6 +13,7 @@ from kubedrill.system.errors import CommandFailed, MissingPrerequisite
 COMMIT_FILE = "COMMIT"
 
 
+@functools.cache  # a process keeps running the code that it has loaded
 def describe() -> str:
     """Return '0.9.0', '0.9.0 (aa708e2)' or '0.9.0 (aa708e2 with changes)'. It may run git."""
     commit = find_commit()

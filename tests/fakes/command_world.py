@@ -4,6 +4,7 @@ The machine itself notices a change, and so does not depend on where a command s
 """
 
 import contextlib
+import functools
 import re
 import shutil
 import webbrowser
@@ -83,6 +84,11 @@ def _run_child_here(
 ) -> TerminalExit:
     """Run drills in this process, where the fakes are."""
     return TerminalExit(child.run(request, reply))
+
+
+@functools.cache
+def _inspect_this_machine() -> setup.Machine:
+    return setup.inspect_machine(lambda: True)
 
 
 class FirstChange(BaseException):
@@ -302,7 +308,7 @@ class CommandMachine:
         patch.setattr(foreign, "attach", lambda *_: self._world.there)
 
         # A host on which root can install the one package that is missing.
-        found = replace(setup.inspect_machine(lambda: True), root=True, packages=("curl",))
+        found = replace(_inspect_this_machine(), root=True, packages=("curl",))
         found = replace(found, distribution=replace(found.distribution, id="debian"))
         real_setup = setup.setup
         patch.setattr(host.install, "setup", lambda **_: real_setup(look=lambda _: found))

@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 import kubeadm_manifests
 import programs
-import yaml
 
 from kubedrill.cluster.nodes import text_files
 from kubedrill.cluster.nodes.base import File, NodeSpec, Role, State
-from kubedrill.system import shell
+from kubedrill.system import generated_yaml, shell
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.system.shell import Result, format_command_line
 
@@ -61,7 +60,7 @@ def succeeds(_node: FakeNode, _call: Call) -> Result:
 
 @functools.cache  # parsing takes milliseconds, and a wait reads the same manifest again and again
 def _parse_manifest(text: bytes) -> Any:
-    return yaml.safe_load(text)
+    return generated_yaml.load(text)
 
 
 class FakeNode:

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
-import yaml
 from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
@@ -29,7 +28,7 @@ from kubedrill.drill.run.recording.pod_watch import PodWatch
 from kubedrill.drill.run.recording.recorder import HistoryRecorder, ServiceSelector
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.sampling.wait_log import WaitLog
-from kubedrill.system import wait
+from kubedrill.system import generated_yaml, wait
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.shell import Result
 
@@ -222,7 +221,7 @@ class FakeKube:
         self, text: str, *, timeout: float, is_shared: bool = False, state: ApiState | None = None
     ) -> None:
         self.state = state or ApiState()
-        self.server = yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
+        self.server = generated_yaml.load(text)["clusters"][0]["cluster"]["server"]
         self.timeout = timeout
         self.asked: list[tuple[str, str]] = []
         self.listed_nodes: list[NodeSnapshot] = []

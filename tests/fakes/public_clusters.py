@@ -6,10 +6,10 @@ edits of all nodes (`kubeletEdits`, `apiServerEdits`), `daemonSets`, and perhaps
 
 from typing import Any
 
-import yaml
 from source_cluster import SourceCluster
 
 from kubedrill.cluster.twin.components import computed, node_agents, static_pods
+from kubedrill.system import generated_yaml
 from kubedrill.system.paths import repository
 
 _DIRECTORY = repository() / "tests" / "data" / "twin" / "public"
@@ -20,7 +20,7 @@ _FLAGS_OF_KIND = ("runtime-config", "enable-hostpath-provisioner")
 
 
 def read(name: str) -> SourceCluster:
-    return build(yaml.safe_load((_DIRECTORY / f"{name}.yaml").read_text()))
+    return build(generated_yaml.load((_DIRECTORY / f"{name}.yaml").read_text()))
 
 
 def build(settings: dict[str, Any]) -> SourceCluster:

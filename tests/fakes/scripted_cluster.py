@@ -39,7 +39,7 @@ from kubedrill.drill.results.run import ProbeInfo, Requirement, Run, Sample
 from kubedrill.drill.run import Scenario, runner
 from kubedrill.drill.run.controllers.demands import ControllerDemands
 from kubedrill.drill.run.lab import Lab
-from kubedrill.system import shell
+from kubedrill.system import generated_yaml, shell
 from kubedrill.system.errors import TimedOut
 from kubedrill.system.terminal.console import Console
 
@@ -522,7 +522,9 @@ class ScriptedCluster:
         elif arguments[-2:] == ["-f", "-"]:
             if arguments[0] == "delete":
                 self.removed += [
-                    _title(item) for item in yaml.safe_load_all(stdin) if not _is_for_probes(item)
+                    _title(item)
+                    for item in generated_yaml.load_all(stdin)
+                    if not _is_for_probes(item)
                 ]
         elif arguments[-1] == "services":
             items = [{"spec": {"clusterIPs": ["10.96.0.9"]}, "status": {}}]
@@ -621,7 +623,7 @@ class ScriptedCluster:
         elif verb == "exec":  # each request to a route succeeds
             output = "200\n" * stdin.count("url = ")
         elif verb == "delete" and stdin:
-            titles = [_title(item) for item in yaml.safe_load_all(stdin)]
+            titles = [_title(item) for item in generated_yaml.load_all(stdin)]
             self.pruned += titles
             gone = [
                 f"Pod {title.split()[1]}-" for title in titles if title.startswith("Deployment ")
@@ -632,7 +634,7 @@ class ScriptedCluster:
         elif verb == "delete" and arguments[0] == "namespaces":
             self.early_deletions.append((arguments[1:], len(self.removed)))
             return shell.Result(0, "", "")
-        elif verb == "apply" and all(map(_is_for_probes, yaml.safe_load_all(stdin))):
+        elif verb == "apply" and all(map(_is_for_probes, generated_yaml.load_all(stdin))):
             pass
         elif verb == "logs":
             assert (arguments[1], check) == ("--namespace=shop", False)
@@ -645,7 +647,7 @@ class ScriptedCluster:
                     workload["status"]["updatedReplicas"] = 0
         if verb == "create":
             self._created = [
-                {**yaml.safe_load(stdin), "status": self.statuses.get("created", READY)}
+                {**generated_yaml.load(stdin), "status": self.statuses.get("created", READY)}
             ]
         if verb == "delete":
             stateful = {item["metadata"]["name"] for item in self._of_kind("StatefulSet")}
@@ -657,7 +659,7 @@ class ScriptedCluster:
     def _get(self, manifest: str) -> str:
         """Respond as kubectl does: nothing for no object, and no list for a single one."""
         matches = []
-        for wanted in yaml.safe_load_all(manifest):
+        for wanted in generated_yaml.load_all(manifest):
             for item in self.existing:
                 is_named = item["metadata"].items() <= wanted["metadata"].items()
                 if item["kind"] == wanted["kind"] and is_named:

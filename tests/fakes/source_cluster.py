@@ -16,6 +16,7 @@ from kubedrill.cluster.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.twin.saved import twin_directory
 from kubedrill.production.survey import saving, survey
+from kubedrill.system import generated_yaml
 from kubedrill.system.paths import repository
 
 RECORDED = json.loads((repository() / "tests" / "data" / "twin" / "kind.json").read_text())
@@ -81,7 +82,7 @@ class SourceCluster:
     @contextmanager
     def config_map(self, name: str) -> Iterator[dict[str, Any]]:
         """Yield the document in a ConfigMap, and store it as it is afterwards."""
-        document = yaml.safe_load(self.config_maps[name][_KEYS[name]])
+        document = generated_yaml.load(self.config_maps[name][_KEYS[name]])
         yield document
         self.config_maps[name][_KEYS[name]] = yaml.safe_dump(document)
 

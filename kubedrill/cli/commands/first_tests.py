@@ -32,6 +32,8 @@ _PYTEST_OPTIONS = (
     # tests.
     "--assert=plain",
     "--showlocals",
+    # No test reads the records of `logging`, and to capture them takes time in each.
+    "-pno:logging",
     # A second --quiet suppresses pytest's own total. `run` prints a total that includes the drill.
     "--quiet",
     "--quiet",

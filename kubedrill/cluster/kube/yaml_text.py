@@ -3,11 +3,13 @@
 ruamel.yaml (0.19) does not fit: it re-indents lists, and reads `0644` and `y` unlike kubectl.
 """
 
+import copy
 import json
 import re
 import sys
 from collections.abc import Iterator
 from difflib import SequenceMatcher
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import yaml
@@ -29,6 +31,17 @@ class _NotInPlace(Exception):
     """Change that would need more than replacing values and whole lines."""
 
 
+def load(text: str) -> Any:
+    """Return the data of the first document; None if there is none."""
+    return copy.deepcopy(_load_once(text))
+
+
+@lru_cache  # waits read the same manifests again and again
+def _load_once(text: str) -> Any:
+    # libyaml would be faster, but refuses `{gpu:}`, which a kubelet accepts.
+    return next(yaml.safe_load_all(text), None)
+
+
 def edit(text: str, wanted: Any) -> str | None:
     """Return `text`, changed so that it parses to `wanted`; None if that cannot be done in place.
 
@@ -38,11 +51,11 @@ def edit(text: str, wanted: Any) -> str | None:
         root = yaml.compose(text)
         if root is None:
             return None
-        edits = list(_edit_value(text, root, yaml.safe_load(text), wanted))
+        edits = list(_edit_value(text, root, load(text), wanted))
         # Apply the edits from the end, so that the indexes of the earlier ones stay valid.
         for start, end, replacement in reversed(edits):
             text = text[:start] + replacement + text[end:]
-        return text if yaml.safe_load(text) == wanted else None
+        return text if load(text) == wanted else None
     except _NotInPlace, yaml.YAMLError:
         return None
 

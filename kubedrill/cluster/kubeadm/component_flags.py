@@ -2,9 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-import yaml
-
 from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.system import generated_yaml
 
 _GATES_FLAG = "feature-gates"
 
@@ -35,7 +34,7 @@ def with_arguments(
         arguments: {flag without dashes: value or values}. Feature gates are added to the existing
             ones. Any other flag replaces all existing ones of its name.
     """
-    cluster = yaml.safe_load(configuration)
+    cluster = generated_yaml.load(configuration)
     component = cluster.get(part) or {}
     merged_flags: dict[str, str | Sequence[str]] = {}
     for argument in component.get("extraArgs") or []:

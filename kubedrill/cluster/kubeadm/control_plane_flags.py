@@ -11,8 +11,6 @@ import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-import yaml
-
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.components import static_manifest
 from kubedrill.cluster.kube.components.static_manifest import Manifest
@@ -22,6 +20,7 @@ from kubedrill.cluster.kubeadm.init_phases import HELD_MANIFESTS, MANIFESTS
 from kubedrill.cluster.nodes import speed
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.nodes.nodes import await_api_server
+from kubedrill.system import generated_yaml
 from kubedrill.system.errors import TimedOut
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, Clock, until
@@ -65,7 +64,7 @@ def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
 
     A flag whose value is not kubedrill's default was set by the user, and is kept.
     """
-    cluster = yaml.safe_load(configuration)
+    cluster = generated_yaml.load(configuration)
     old_defaults = _list_default_flags(slow, is_single=not is_single)
     new_defaults = _list_default_flags(slow, is_single=is_single)
     for part in _COMPONENTS_BY_PART:
@@ -105,7 +104,7 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
     """
     component = _COMPONENTS_BY_PART[part]
     defaults = component.kubeadm_flags
-    section = _find_section(yaml.safe_load(configuration), part) or {}
+    section = _find_section(generated_yaml.load(configuration), part) or {}
     wanted_flags = []
     for argument in section.get("extraArgs") or []:
         if argument["name"] in defaults:
@@ -247,7 +246,7 @@ def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping
     spec = ClusterSpec().model_copy(update={"control_planes": 1 if is_single else 2})
     facts = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
     text = kubeadm_config.init_config(spec, Addresses(POOL), facts, kubeadm_config.Secrets("", ""))
-    documents = {document["kind"]: document for document in yaml.safe_load_all(text)}
+    documents = {document["kind"]: document for document in generated_yaml.load_all(text)}
     default_flags = {}
     for part in _COMPONENTS_BY_PART:
         section = _find_section(documents["ClusterConfiguration"], part) or {}

@@ -10,8 +10,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-import yaml
-
 from kubedrill.cluster.config import ipv6
 from kubedrill.cluster.config.node_paths import PATCHES as PATCHES
 from kubedrill.cluster.config.node_settings import CONTROL_PLANE_TAINT, ZONE, unique_taints
@@ -21,6 +19,7 @@ from kubedrill.cluster.kubeadm import slow_nodes
 from kubedrill.cluster.kubeadm.component_flags import as_list
 from kubedrill.cluster.kubeadm.component_flags import flags as flags
 from kubedrill.cluster.kubeadm.component_flags import with_arguments as with_arguments
+from kubedrill.system import generated_yaml
 from kubedrill.system.documents import loading
 from kubedrill.system.documents.limits import Allowance
 
@@ -221,7 +220,7 @@ def phase_config(configuration: str, node: str, address: str) -> str:
         "nodeRegistration": {"name": node, "criSocket": CRI_SOCKET},
         "patches": {"directory": PATCHES},
     }
-    return to_yaml([init, yaml.safe_load(configuration)])
+    return to_yaml([init, generated_yaml.load(configuration)])
 
 
 def upgrade_config(
@@ -254,7 +253,7 @@ def upgrade_config(
 
 def has_own_dns(configuration: str) -> bool:
     """Return whether a ClusterConfiguration names its own version of CoreDNS."""
-    return bool((yaml.safe_load(configuration).get("dns") or {}).get("imageTag"))
+    return bool((generated_yaml.load(configuration).get("dns") or {}).get("imageTag"))
 
 
 def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:

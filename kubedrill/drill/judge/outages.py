@@ -17,6 +17,7 @@ import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, groupby, pairwise, product
+from operator import attrgetter
 
 from kubedrill.drill.judge.measurement import Measurement, find_largest
 from kubedrill.drill.results.run import Gap, ProbeFigures, ProbeInfo, Sample, Window
@@ -40,13 +41,13 @@ _MAX_DETAIL_CHARACTERS = 120
 
 def sort_by_start(samples: Iterable[Sample]) -> list[Sample]:
     """Return requests in the order in which they were sent."""
-    return sorted(samples, key=lambda sample: sample.start)
+    return sorted(samples, key=attrgetter("start"))
 
 
 def select(samples: Iterable[Sample], window: Window) -> list[Sample]:
     """Return the requests that were sent in a window, in order."""
     start, end = window
-    return sort_by_start(sample for sample in samples if start <= sample.start < end)
+    return sort_by_start([sample for sample in samples if start <= sample.start < end])
 
 
 def select_failed(samples: Iterable[Sample]) -> list[Sample]:

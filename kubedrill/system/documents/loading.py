@@ -12,8 +12,9 @@ from typing import Any
 import yaml
 
 from kubedrill.system.documents.limits import Allowance, Malformed
-from kubedrill.system.documents.measuring import FastLoader, explaining_errors, measure
+from kubedrill.system.documents.measuring import explaining_errors, measure
 from kubedrill.system.documents.reading import require_unicode
+from kubedrill.system.generated_yaml import FastLoader
 
 _NULL_TAG = "tag:yaml.org,2002:null"
 _MERGE_TAG = "tag:yaml.org,2002:merge"

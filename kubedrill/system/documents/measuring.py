@@ -3,21 +3,14 @@
 import contextlib
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import yaml
 
 from kubedrill.system.documents import yaml_errors
 from kubedrill.system.documents.limits import Allowance, Malformed, NotUnicode
 from kubedrill.system.documents.reading import REPLACEMENT
-
-# libyaml is many times faster than PyYAML's own parser, and kubectl's parser is a port of it.
-if TYPE_CHECKING or not hasattr(yaml, "CSafeLoader"):
-    from yaml import SafeLoader as FastLoader
-else:
-    from yaml import CSafeLoader as FastLoader
-
-__all__ = ["UNRENDERED_MESSAGE", "FastLoader", "explaining_errors", "measure"]
+from kubedrill.system.generated_yaml import FastLoader
 
 UNRENDERED_MESSAGE = "a template that was not rendered"
 # Lines that explain an error better than the parser does.

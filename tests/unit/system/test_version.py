@@ -1,5 +1,6 @@
 """The version names a commit only if it is kubedrill's own."""
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,13 @@ from command_lines import record_commands, status_of
 
 import kubedrill
 from kubedrill.system import paths, shell, version
+
+
+@pytest.fixture(autouse=True)
+def _as_in_a_new_process() -> Iterator[None]:
+    version.describe.cache_clear()
+    yield
+    version.describe.cache_clear()
 
 
 @pytest.fixture

@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 from kubedrill.cluster.host import tls as host_tls
+from kubedrill.system import generated_yaml
 
 _CLUSTER_KEYS = {"server", "certificate-authority-data"}
 _USER_KEYS = {"client-certificate-data", "client-key-data"}
@@ -46,7 +47,7 @@ class CertificateLogin:
         wrong.
         """
         try:
-            config = yaml.load(kubeconfig, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
+            config = generated_yaml.load(kubeconfig)
             (cluster_entry,) = config["clusters"]
             (user_entry,) = config["users"]
             (context_entry,) = config["contexts"]

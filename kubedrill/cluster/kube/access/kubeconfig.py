@@ -12,8 +12,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from kubedrill.cluster.kube.access import kubeconfig_files, kubeconfig_values
 from kubedrill.cluster.kube.access.kubeconfig_values import (
     CURRENT_CONTEXT,
@@ -25,6 +23,7 @@ from kubedrill.cluster.kube.access.kubeconfig_values import (
     read_text,
 )
 from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.system import generated_yaml
 from kubedrill.system.documents import parsing
 from kubedrill.system.documents.limits import KUBECONFIG, Allowance, Unreadable
 from kubedrill.system.errors import BrokenKubeconfig, KubedrillError
@@ -344,7 +343,7 @@ def build_new_user_command(user: str, *, group: str = "", kubectl: str = "kubect
 
 def pem_of(kubeconfig: str) -> str:
     """Return a kubeconfig's client certificate and then its key, as a kubelet stores them."""
-    user: dict[str, Any] = yaml.safe_load(kubeconfig)["users"][0]["user"]
+    user: dict[str, Any] = generated_yaml.load(kubeconfig)["users"][0]["user"]
     return "".join(
         base64.b64decode(user[key]).decode()
         for key in ("client-certificate-data", "client-key-data")

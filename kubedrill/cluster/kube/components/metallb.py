@@ -8,11 +8,10 @@ import ipaddress
 import math
 from typing import Any, NamedTuple
 
-import yaml
-
 from kubedrill.cluster.config.ipv6 import address as to_ipv6
 from kubedrill.cluster.kube.client import Kube
 from kubedrill.cluster.kube.network import to_yaml
+from kubedrill.system import generated_yaml
 
 NAMESPACE = "metallb-system"
 # Names of the objects for MetalLB's admission webhooks. kubedrill leaves them out.
@@ -83,7 +82,7 @@ def metallb_manifest(published: str, image: str) -> str:
             images.
     """
     documents = []
-    for document in yaml.safe_load_all(published):
+    for document in generated_yaml.load_all(published):
         if not document or document["metadata"]["name"] in _WEBHOOK_OBJECTS:
             continue
         if document["kind"] == "CustomResourceDefinition":

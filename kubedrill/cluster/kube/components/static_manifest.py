@@ -8,7 +8,7 @@ import contextlib
 import copy
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import cached_property
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -250,14 +250,13 @@ def is_healthy(node: NodeCommandRunner, component: str) -> CheckResult:
 
 def _load_pod(text: str) -> dict[str, Any] | None:
     """Return the first document, which is all that the kubelet reads, if it describes a pod."""
-    with contextlib.suppress(yaml.YAMLError, LookupError, TypeError, ValueError, StopIteration):
-        pod: dict[str, Any] = next(yaml.safe_load_all(text))
+    with contextlib.suppress(yaml.YAMLError, LookupError, TypeError, ValueError):
+        pod: dict[str, Any] = yaml_text.load(text)
         if all(isinstance(container, dict) for container in pod["spec"]["containers"]):
             return pod
     return None
 
 
-@lru_cache  # waits read the same manifests again and again
 def _read_pod_name(text: str) -> tuple[str, str] | None:
     """Return the namespace and the name of a manifest's pod; None if it describes no pod."""
     metadata = (_load_pod(text) or {}).get("metadata")

@@ -8,8 +8,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-import yaml
-
 from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.cluster.kubeadm.kubeadm_config import INIT_CONFIG
@@ -21,7 +19,7 @@ from kubedrill.cluster.operate.add_ons import addon_manifests as manifests
 from kubedrill.cluster.operate.add_ons import metrics_server
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.container_images import spare_images
-from kubedrill.system import dry_run
+from kubedrill.system import dry_run, generated_yaml
 from kubedrill.system.errors import KubedrillError, NotFound
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -221,7 +219,7 @@ def _read_copies(cluster: Cluster, file: str) -> list[dict[str, Any]]:
         return []
     if result.status != 0:
         return []
-    return [item for item in yaml.safe_load_all(result.stdout) if item]
+    return [item for item in generated_yaml.load_all(result.stdout) if item]
 
 
 def _find_copy(copies: list[dict[str, Any]], kind: str, name: str) -> dict[str, Any]:

@@ -7,8 +7,6 @@ NetworkPolicies. MetalLB is installed only on request.
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 
-import yaml
-
 from kubedrill.cluster.config import parts
 from kubedrill.cluster.host import cache, processor
 from kubedrill.cluster.images import build
@@ -29,7 +27,7 @@ from kubedrill.cluster.nodes.nodes import filter_by_role
 from kubedrill.cluster.operate.add_ons import deferred_manifests, upstream
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.container_images import load
-from kubedrill.system import paths
+from kubedrill.system import generated_yaml, paths
 from kubedrill.system.terminal.console import Reporter
 from kubedrill.system.wait import until
 
@@ -289,7 +287,7 @@ def _create_storage_classes(cluster: Cluster, manifest: str) -> None:
     api = cluster.open_api(5)
     # A failure is harmless: the systemd unit applies the same StorageClasses later.
     with contextlib.suppress(ApiUnavailable):
-        for document in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
+        for document in generated_yaml.load_all(manifest):
             if document["kind"] == "StorageClass":
                 api.make_class(document)
 

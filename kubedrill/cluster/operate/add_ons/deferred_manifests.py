@@ -9,10 +9,9 @@ import re
 from collections.abc import Sequence
 from pathlib import PurePosixPath
 
-import yaml
-
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.operate.health import logs
+from kubedrill.system import generated_yaml
 from kubedrill.system.terminal.console import Reporter
 
 # Names of two files in the manifests' directory: the marker of success, and the script.
@@ -84,7 +83,7 @@ def _was_applied(node: Node, manifest: str) -> bool:
     # Ignore StorageClasses: `up` creates them in advance, so their existence proves nothing.
     documents = [
         document
-        for document in yaml.safe_load_all(manifest)
+        for document in generated_yaml.load_all(manifest)
         if document and document["kind"] != "StorageClass"
     ]
     kind = documents[-1]["kind"].lower()

@@ -7,13 +7,12 @@ administrators' kubeconfigs, kube-proxy, the ConfigMap cluster-info and flannel.
 
 from collections.abc import Sequence
 
-import yaml
-
 from kubedrill.cluster.kube.network import API_PORT, FLANNEL_NAMESPACE, to_yaml
 from kubedrill.cluster.kubeadm import control_plane_flags
 from kubedrill.cluster.kubeadm.kubeadm_config import KUBELET_KUBECONFIG, phase_config
 from kubedrill.cluster.nodes import speed
 from kubedrill.cluster.nodes.base import File, Node
+from kubedrill.system import generated_yaml
 from kubedrill.system.terminal.console import Steps, join_first
 from kubedrill.system.wait import until
 
@@ -188,7 +187,7 @@ def finish_move_back(
 
 def with_endpoint(configuration: str, address: str) -> str:
     """Return a ClusterConfiguration with `address` as its endpoint and among its certSANs."""
-    cluster = yaml.safe_load(configuration)
+    cluster = generated_yaml.load(configuration)
     server = cluster.setdefault("apiServer", None) or {}
     cluster["controlPlaneEndpoint"] = f"{address}:{API_PORT}"
     certificate_names = {*(server.get("certSANs") or []), address}

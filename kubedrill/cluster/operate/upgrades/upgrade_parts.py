@@ -6,8 +6,6 @@ taken from Debian.
 
 from typing import Any
 
-import yaml
-
 from kubedrill.cluster.config import parts, versions
 from kubedrill.cluster.images.build import Built
 from kubedrill.cluster.kube.components import static_manifest
@@ -15,6 +13,7 @@ from kubedrill.cluster.kube.components.etcd import DataDirectory
 from kubedrill.cluster.nodes.nodes import filter_by_role
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.membership import endpoint
+from kubedrill.system import generated_yaml
 from kubedrill.system.errors import InvalidSpec, KubedrillError
 
 
@@ -66,7 +65,7 @@ def require_configured_etcd_directory(cluster: Cluster) -> None:
 def _read_local_etcd_settings(cluster: Cluster) -> dict[str, Any]:
     """Return `etcd.local` of kubeadm's ClusterConfiguration; empty for an external etcd."""
     control_plane = filter_by_role(cluster.nodes, "control-plane")[0]
-    configuration = yaml.safe_load(
+    configuration = generated_yaml.load(
         control_plane.run(endpoint.READ_CLUSTER_CONFIG, timeout=60, show=False).stdout
     )
     return (configuration.get("etcd") or {}).get("local") or {}

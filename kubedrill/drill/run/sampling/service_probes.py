@@ -4,8 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import dropwhile
 
-import yaml
-
 from kubedrill.cluster.config.spec import DOMAIN
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.drill.judge.outages import is_within
@@ -15,6 +13,7 @@ from kubedrill.drill.probes.in_pod import PodProbe, ProbePodTuning
 from kubedrill.drill.probes.own_service import KEPT_MODE, SLOW_MODE, UserService, UserUrlProbe
 from kubedrill.drill.results.probe_names import DISPLAY_NAMES
 from kubedrill.drill.results.run import USER_PROBE_PREFIX, ProbeInfo, Sample, Window
+from kubedrill.system import generated_yaml
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
 POLICY_DELAY_SECONDS = 2.0
@@ -80,7 +79,7 @@ def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
 
     A pod without a controller would block a drain.
     """
-    *prerequisites, single_pod = yaml.safe_load_all(manifest)
+    *prerequisites, single_pod = generated_yaml.load_all(manifest)
     labels = single_pod["metadata"]["labels"]
     spec = single_pod["spec"]
     del spec["nodeName"]

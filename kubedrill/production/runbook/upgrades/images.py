@@ -23,7 +23,7 @@ from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.container_images import load
 from kubedrill.cluster.operate.container_images.load import CTR_IMAGES
 from kubedrill.production.runbook.upgrades.offer import UpgradeOffer
-from kubedrill.system import parallel, paths
+from kubedrill.system import generated_yaml, parallel, paths
 
 _REGISTRY = "registry.k8s.io"
 _KUBECTL = ("kubectl", "--namespace=kube-system")
@@ -168,7 +168,7 @@ def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
     # Remove the custom image tag from kubeadm's configuration, and then from the Deployment.
     get_command = [*_KUBECTL, "get", "configmap", "kubeadm-config", "--output=json"]
     data = json.loads(node.run(get_command, show=False).stdout)["data"]
-    configuration = yaml.safe_load(data["ClusterConfiguration"])
+    configuration = generated_yaml.load(data["ClusterConfiguration"])
     configuration.get("dns", {}).pop("imageTag", None)
     patch = json.dumps({"data": {"ClusterConfiguration": yaml.safe_dump(configuration)}})
     node.run([*_KUBECTL, "patch", "configmap", "kubeadm-config", "--patch", patch], show=False)
