@@ -1,5 +1,6 @@
 """What all tests share: golden files, and an end in time."""
 
+import contextlib
 import difflib
 import os
 import re
@@ -145,31 +146,36 @@ def pytest_terminal_summary(
         terminalreporter.write_line(line)
 
 
-@pytest.fixture(autouse=True)
-def _usual_signals(request: pytest.FixtureRequest) -> Generator[None]:
-    """Let signals work in tests marked `signals`, and in their child processes,
-    however pytest was started.
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Begin each test as a new process would. A fixture would take longer than many tests."""
+    _forget_earlier_tests()
+    with _usual_signals() if item.get_closest_marker("signals") else contextlib.nullcontext():
+        return (yield)
+
+
+def _forget_earlier_tests() -> None:
+    """A process remembers signals and secrets for good. They would end waits, and mask texts."""
+    endings._first_signal = None
+    endings._is_urgent = False
+    masks.SECRETS.clear()
+    masks.HOSTS.clear()
+
+
+@contextlib.contextmanager
+def _usual_signals() -> Generator[None]:
+    """Let signals work in a test and in its child processes, however pytest was started.
 
     `nohup` ignores SIGHUP, and `&` in a script SIGINT. During all other tests the run keeps that
     protection.
     """
     usual = {signal.SIGHUP: signal.SIG_DFL, signal.SIGINT: signal.default_int_handler}
-    marked = request.node.get_closest_marker("signals")
-    ignored = [number for number in usual if marked and signal.getsignal(number) == signal.SIG_IGN]
+    ignored = [number for number in usual if signal.getsignal(number) == signal.SIG_IGN]
     for number in ignored:
         signal.signal(number, usual[number])
     yield
     for number in ignored:
         signal.signal(number, signal.SIG_IGN)
-
-
-@pytest.fixture(autouse=True)
-def _forget_earlier_tests(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A process remembers signals and secrets for good. They would end waits, and mask texts."""
-    monkeypatch.setattr(endings, "_first_signal", None)
-    monkeypatch.setattr(endings, "_is_urgent", False)
-    masks.SECRETS.clear()
-    masks.HOSTS.clear()
 
 
 @pytest.fixture

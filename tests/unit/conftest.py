@@ -11,6 +11,16 @@ import pytest
 from kubedrill.cluster.images import digest
 from kubedrill.system import paths
 
+_IMAGES = paths.repository() / "images"
+_hash_tree = digest.hash_tree
+_hash_tree_once = functools.cache(digest.hash_tree)
+
+
+def _hash_images_once(folder: Path, **options: tuple[str, ...]) -> str:
+    """No test changes the checkout's images/, and hashing it would be a tenth of all work."""
+    hash_tree = _hash_tree_once if folder.is_relative_to(_IMAGES) else _hash_tree
+    return hash_tree(folder, **options)
+
 
 def pytest_collection_finish() -> None:
     """Modules and collected tests are never garbage. Searching them again and again is slow."""
@@ -21,8 +31,8 @@ def pytest_collection_finish() -> None:
 @pytest.fixture
 def pytester(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
     """Leave out what takes most of the time of a small session of pytest."""
-    plugins = "-p no:xdist -p no:unraisableexception -p no:cacheprovider"
-    monkeypatch.setenv("PYTEST_ADDOPTS", f"--assert=plain {plugins}")
+    plugins = "-p no:xdist -p no:unraisableexception -p no:cacheprovider -p no:logging"
+    monkeypatch.setenv("PYTEST_ADDOPTS", f"--assert=plain --tb=native {plugins}")
     return pytester
 
 
@@ -59,22 +69,5 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
             patch.delenv(variable, raising=False)
         # A task that a test runs by mistake must not find this host's clusters.
         patch.setenv("DOCKER_HOST", f"unix://{nobodys_home}/docker.sock")
-        yield
-
-
-_IMAGES = paths.repository() / "images"
-_hash_tree = digest.hash_tree
-_hash_tree_once = functools.cache(digest.hash_tree)
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _images_are_hashed_once() -> Iterator[None]:
-    """No test changes the checkout's images/, and hashing it was a tenth of all tests' work."""
-
-    def of_tree(folder: Path, **options: tuple[str, ...]) -> str:
-        hash_tree = _hash_tree_once if folder.is_relative_to(_IMAGES) else _hash_tree
-        return hash_tree(folder, **options)
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(digest, "hash_tree", of_tree)
+        patch.setattr(digest, "hash_tree", _hash_images_once)
         yield

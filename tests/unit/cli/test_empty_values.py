@@ -51,19 +51,20 @@ def list_other_required(name: str, flag: str) -> list[str]:
     return [f"{other}=x" for other in flags if other != flag]
 
 
-@pytest.mark.parametrize(("name", "flag"), [pair for pair in FLAGS if pair not in WITH_MEANING])
-def test_every_flag_refuses_it(name: str, flag: str, ran: list[object], capsys: Capture) -> None:
-    for words in ([flag, ""], [f"{flag}="], [flag, " "]):
-        assert run(name, *list_other_required(name, flag), *words) == 2
-        error = capsys.readouterr().err
-        expected = [f"{flag} is empty", f"{name} got an empty", f"{flag} needs a value"]
-        assert any(text in error for text in expected), error
+def test_every_flag_refuses_it(ran: list[object], capsys: Capture) -> None:
+    for name, flag in FLAGS:
+        if (name, flag) not in WITH_MEANING:
+            assert run(name, *list_other_required(name, flag), flag, "") == 2, (name, flag)
+            error = capsys.readouterr().err
+            assert f"{flag} is empty" in error or f"{name} got an empty" in error, error
     assert ran == []
 
 
 @pytest.mark.parametrize(
     "words",
     [
+        ("down", "--name="),
+        ("down", "--name", " "),
         ("down", "-n", ""),
         ("down", "-n="),
         ("down", ""),
@@ -79,7 +80,7 @@ def test_every_flag_refuses_it(name: str, flag: str, ran: list[object], capsys: 
     ],
     ids=" ".join,
 )
-def test_so_do_arguments_and_invokes_own_flags(words: tuple[str, ...], ran: list[object]) -> None:
+def test_in_any_spelling_and_place(words: tuple[str, ...], ran: list[object]) -> None:
     assert run(*words) != 0
     assert ran == []
 

@@ -3,6 +3,7 @@
 import re
 import sys
 import tomllib
+from collections.abc import Callable
 
 import pytest
 from command_lines import COMMANDS
@@ -13,13 +14,23 @@ from kubedrill.system.errors import KubedrillError
 from kubedrill.system.terminal.console import Console, fail
 
 Capture = pytest.CaptureFixture[str]
+Output = Callable[..., str]
 
 
-def run(*words: str) -> str:
-    return shell.run([sys.executable, "-m", "kubedrill", *words], timeout=60).stdout
+@pytest.fixture
+def run(capsys: Capture) -> Output:
+    """Run the program in this process, and return its output."""
+
+    def read_output(*words: str) -> str:
+        with pytest.raises(SystemExit) as ended:
+            main.program().run(["kubedrill", *words])
+        assert ended.value.code == 0
+        return capsys.readouterr().out
+
+    return read_output
 
 
-def test_it_has_the_tasks_of_invoke() -> None:
+def test_it_has_the_tasks_of_invoke(run: Output) -> None:
     listed = shell.run(
         [sys.executable, "-m", "invoke", "--list"], cwd=paths.repository(), timeout=60
     ).stdout
@@ -37,7 +48,8 @@ def test_it_has_the_tasks_of_invoke() -> None:
 
 
 def test_its_version_is_written_once() -> None:
-    assert run("--version").strip() == f"kubedrill {version.describe()}"
+    printed = shell.run([sys.executable, "-m", "kubedrill", "--version"], timeout=60).stdout
+    assert printed.strip() == f"kubedrill {version.describe()}"
     project = tomllib.loads((paths.repository() / "pyproject.toml").read_text())
     assert "version" not in project["project"]
     assert project["tool"]["setuptools"]["dynamic"]["version"] == {"attr": "kubedrill.__version__"}
@@ -78,12 +90,12 @@ def test_a_word_that_must_be_there_is_asked_for(
     ("typed", "some"),
     [("kubedrill", {"scenario", "up"}), ("kubedrill up --", {"--control-planes", "--config"})],
 )
-def test_words_that_a_shell_completes(typed: str, some: set[str]) -> None:
+def test_words_that_a_shell_completes(run: Output, typed: str, some: set[str]) -> None:
     assert some <= set(run("--complete", "--", typed).split())
 
 
 @pytest.mark.parametrize("kind", ["bash", "zsh", "fish"])
-def test_the_completion_script_is_of_this_program(kind: str) -> None:
+def test_the_completion_script_is_of_this_program(run: Output, kind: str) -> None:
     script = run("--print-completion-script", kind)
     assert re.search(r"kubedrill (\S+ )?--complete", script)
     assert not re.search(r"\b(invoke|inv) (\S+ )?--complete", script)
@@ -91,7 +103,7 @@ def test_the_completion_script_is_of_this_program(kind: str) -> None:
         shell.run(["bash", "-n"], stdin=script)
 
 
-def test_the_help_of_a_task_and_of_its_flags_names_this_program() -> None:
+def test_the_help_of_a_task_and_of_its_flags_names_this_program(run: Output) -> None:
     assert "kubedrill scenario ha-failover" in run("scenario", "--help")
     assert "kubedrill checkpoint --list" in " ".join(run("--help", "restore").split())
 

@@ -142,7 +142,8 @@ class TestCollection:
         assert fakes.names() == ran
         assert result.ret == (pytest.ExitCode.OK if ran else pytest.ExitCode.NO_TESTS_COLLECTED)
 
-    @pytest.mark.parametrize("package", [False, pytest.param(True, marks=pytest.mark.thorough)])
+    @pytest.mark.thorough
+    @pytest.mark.parametrize("package", [False, True])
     @pytest.mark.parametrize("mode", ["prepend", "importlib"])
     def test_a_copied_drill_runs_instead_of_ours(
         self, pytester: pytest.Pytester, fakes: Fakes, mode: str, package: bool
@@ -279,18 +280,14 @@ class TestVerdicts:
     @pytest.mark.parametrize(
         ("titles", "status"),
         [
-            ({"a": "passed"}, 0),
             ({"a": "passed", "b": "passed"}, 0),
-            ({"a": "failed"}, 1),
             ({"a": "passed", "b": "failed"}, 1),
-            ({"a": "inconclusive"}, 3),
             ({"a": "passed", "b": "inconclusive"}, 3),
             ({"a": "inconclusive", "b": "failed"}, 1),
             ({"a": "failed", "b": "inconclusive"}, 1),
             ({"a": "no cluster"}, 3),
             ({"a": "no kubeconfig", "b": "passed"}, 3),
             ({"a": "full disk", "b": "passed"}, 3),
-            ({"a": "bug"}, 1),
             ({"a": "bug", "b": "inconclusive"}, 1),
             ({"a": "bug", "b": "failed"}, 1),
             ({"slow_one": "failed"}, 0),

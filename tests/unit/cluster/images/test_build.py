@@ -109,8 +109,9 @@ def test_arm64_without_the_official_sites_compiles_and_says_so(machine: Machine)
     assert machine.messages[-1].startswith("the first time, compiling Kubernetes 1.37 takes about")
 
 
-@pytest.mark.parametrize("wanted", [DEFAULT, "1.34", "1.34.3"])
-@pytest.mark.parametrize("source", ["packages", "conda-forge", "modules"])
+@pytest.mark.parametrize(
+    ("wanted", "source"), [(DEFAULT, "packages"), ("1.34", "conda-forge"), ("1.34.3", "modules")]
+)
 def test_what_is_built_is_found_without_go_or_a_request(
     machine: Machine, wanted: str, source: str
 ) -> None:

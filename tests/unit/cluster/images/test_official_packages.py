@@ -346,17 +346,7 @@ INPUTS = [
 ]
 
 
-@pytest.mark.parametrize(("changed", "of_node", "of_store"), INPUTS)
-def test_content_addresses_follow_their_inputs(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, changed: str, of_node: bool, of_store: bool
-) -> None:
-    copy = tmp_path / "repository"
-    shutil.copytree(paths.repository() / "images", copy / "images")
-    monkeypatch.setattr(paths, "repository", lambda: copy)
-    monkeypatch.setattr(versions, "repository", lambda: copy)
-    it = source(FakeDocker())
-    before = (it.node_name, it.store_name)
-    file = copy / "images" / changed
+def change_input(file: Path) -> None:
     text = file.read_text()
     if file.name == "go.mod":
         modules = (
@@ -368,9 +358,27 @@ def test_content_addresses_follow_their_inputs(
         )
         for module in modules:
             text = text.replace(module, f"{module}9")
-    file.write_text(text + ("\nanother-package\n" if changed == "packages.txt" else "\n"))
-    it = source(FakeDocker())
-    assert (it.node_name != before[0], it.store_name != before[1]) == (of_node, of_store)
+    file.write_text(text + ("\nanother-package\n" if file.name == "packages.txt" else "\n"))
+
+
+def test_content_addresses_follow_their_inputs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = tmp_path / "repository"
+    shutil.copytree(paths.repository() / "images", copy / "images")
+    monkeypatch.setattr(paths, "repository", lambda: copy)
+    monkeypatch.setattr(versions, "repository", lambda: copy)
+
+    def read_names() -> tuple[str, str]:
+        builder = source(FakeDocker())
+        return builder.node_name, builder.store_name
+
+    before = read_names()
+    for changed, of_node, of_store in INPUTS:
+        change_input(copy / "images" / changed)
+        after = read_names()
+        assert (after[0] != before[0], after[1] != before[1]) == (of_node, of_store), changed
+        before = after
 
 
 def test_names_do_not_depend_on_the_release_of_go() -> None:

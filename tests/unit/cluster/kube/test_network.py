@@ -41,6 +41,7 @@ def test_no_two_have_the_same_address_in_the_biggest_cluster() -> None:
     assert ADDRESSES.gateway == inside[0]
 
 
+LAST = IPv4Network("172.31.255.0/24")
 TAKEN = {
     "nothing": ([], "172.28.0.0/24"),
     "elsewhere": (["10.0.0.0/8", "192.168.0.0/16", "172.17.0.0/16"], "172.28.0.0/24"),
@@ -49,7 +50,7 @@ TAKEN = {
     "a part of the first": (["172.28.0.128/26"], "172.28.1.0/24"),
     "one address": (["172.28.0.9/32"], "172.28.1.0/24"),
     "Docker's bridges of /16": (["172.28.0.0/16", "172.29.0.0/16"], "172.30.0.0/24"),
-    "all but the last": (list(map(str, POOL.subnets(new_prefix=24)))[:-1], "172.31.255.0/24"),
+    "all but the last": (list(map(str, POOL.address_exclude(LAST))), str(LAST)),
 }
 
 

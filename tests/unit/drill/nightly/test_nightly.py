@@ -143,8 +143,10 @@ class TestOurs:
         monkeypatch.setattr(
             matrix.durations, "build_duration_lookup", lambda *_: lambda _drill, _cell: 0.1
         )
-        for job in plan.jobs:
-            matrix.run(Console(), shard="", job=job.name, plan=str(file))
+        last = plan.jobs[-1]
+        matrix.run(Console(), shard="", job=last.name, plan=str(file))
+        assert (ran.pop().groups, ran) == (last.groups, [])
+        matrix.run(Console(), shard="", job="", plan=str(file))
         assert [(job.name, job.groups, job.minutes) for job in ran] == [
             (job.name, job.groups, job.minutes) for job in plan.jobs
         ]

@@ -36,6 +36,7 @@ DATA = paths.repository() / "tests" / "data"
 ODD_VALUES = (None, True, -1, 10**400, float("nan"), float("inf"), "", "\udc80", [], [[]], {"a": 1})
 # A file, and a function that reads it.
 Case = tuple[Path, Callable[[], object]]
+each_count = pytest.mark.parametrize("count", [2, pytest.param(15, marks=pytest.mark.thorough)])
 
 
 def swap_value(content: Any, chance: random.Random) -> Any:
@@ -167,22 +168,24 @@ def store_exam() -> Case:
         store_exam,
     ],
 )
-def test_a_reader_gives_a_result_or_a_clear_error(store: Callable[[], Case]) -> None:
+@each_count
+def test_a_reader_gives_a_result_or_a_clear_error(store: Callable[[], Case], count: int) -> None:
     file, read = store()
     read()
-    for _ in damage(file, 15):
+    for _ in damage(file, count):
         with contextlib.suppress(KubedrillError):
             read()
 
 
 @pytest.mark.parametrize("name", ["report.json", "samples/service.jsonl"])
+@each_count
 def test_a_damaged_run_is_judged_from_all_its_samples_or_stays(
-    name: str, monkeypatch: pytest.MonkeyPatch
+    name: str, count: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(writer, "render", lambda *_: "a page")
     directory = copy_run()
     file = directory / run_files.FILE
-    for _ in damage(directory / name, 10):
+    for _ in damage(directory / name, count):
         inode = file.stat().st_ino
         try:
             _, run = rejudge.rejudge(directory)
