@@ -11,8 +11,9 @@ A version is written in one of these forms:
 """
 
 import datetime
-import os
+import functools
 import re
+from collections.abc import Mapping
 from pathlib import Path
 
 from kubedrill.system.errors import KubedrillError
@@ -54,8 +55,12 @@ def components_dir() -> Path:
 
 def kubernetes_minors() -> tuple[str, ...]:
     """Return the available Kubernetes minor versions, oldest first: ('1.36', '1.37')."""
-    names = os.listdir(components_dir())  # noqa: PTH208 (ten times as fast as Path.glob)
-    minors = [name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX)]
+    return _list_minors(components_dir())
+
+
+@functools.cache
+def _list_minors(directory: Path) -> tuple[str, ...]:
+    minors = [path.name.removeprefix(PREFIX) for path in directory.glob(f"{PREFIX}*")]
     return tuple(sorted(minors, key=number))
 
 
@@ -230,13 +235,19 @@ def component_version(component: str, module: str) -> str:
 
 def required_version(go_mod: Path, module: str) -> str:
     """Return the version of a module that a go.mod requires."""
-    pattern = rf"^(?:require)?\s*{re.escape(module)} (v\S+)"
-    match = re.search(pattern, go_mod.read_text(), flags=re.MULTILINE)
-    if not match:
+    version = _parse_requirements(go_mod.read_text()).get(module)
+    if not version:
         raise KubedrillError(
             f"{go_mod} does not require {module}", todo=["restore the file: git checkout images"]
         )
-    return match.group(1)
+    return version
+
+
+@functools.cache
+def _parse_requirements(go_mod: str) -> Mapping[str, str]:
+    """Return the version of each module. Its first line counts: later ones replace or exclude."""
+    pairs = re.findall(r"^(?:require)?\s*(\S+) (v\S+)", go_mod, flags=re.MULTILINE)
+    return dict(reversed(pairs))
 
 
 def minor_of(version: str) -> str:
