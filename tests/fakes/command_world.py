@@ -27,6 +27,7 @@ from kubedrill.cli import main
 from kubedrill.cli.commands import host
 from kubedrill.cli.drill_runs import child
 from kubedrill.cluster.host import doctor, kubectl, setup
+from kubedrill.cluster.host.vms import setup_vms
 from kubedrill.cluster.images import build
 from kubedrill.cluster.images.build import Built
 from kubedrill.cluster.images.compiled import components
@@ -300,6 +301,7 @@ class CommandMachine:
         patch.setattr(build, "compiler_or_none", lambda: None)
         patch.setattr(components, "go_version", lambda: "go version go1.26.8 linux/amd64")
         patch.setattr(kubectl, "link_into_virtualenv", lambda: None)
+        patch.setattr(setup_vms, "why_unavailable", lambda: "")
         patch.setattr(manager, "survey", lambda _: {})
         patch.setattr(bench_machine, "describe", lambda *_: {})
         patch.setattr(practice, "Kube", api)

@@ -16,7 +16,7 @@ from kubedrill.cli import drill_summary
 from kubedrill.cli import invoke as tasking
 from kubedrill.cli.drill_runs import child
 from kubedrill.drill.results.outcomes import DrillOutcome
-from kubedrill.drill.run import pool, runner
+from kubedrill.drill.run import discovery, pool, runner
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result, TerminalExit
 
@@ -120,6 +120,8 @@ def scenario(
             modules.restore()
 
     monkeypatch.setattr(shell, "run_tied_child", run_here)
+    # To import the built-in drills anew would take most of the time.
+    monkeypatch.setattr(discovery, "folders", lambda: [pytester.path / "scenarios"])
     for module, name in ((pool, "Pool"), (runner, "run"), (runner, "build")):
         # Puts back what the stand-ins replace.
         monkeypatch.setattr(module, name, getattr(module, name))

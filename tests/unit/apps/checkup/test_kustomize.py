@@ -115,6 +115,7 @@ def leaves(items: list[Item]) -> set[tuple]:
     return found
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", range(5))
 def test_generated_pods(tmp_path: Path, seed: int) -> None:
     items = list(generate_application(random.Random(seed)))

@@ -169,6 +169,7 @@ def test_a_company_s_mirror(address: str, trusted: Path, monkeypatch: pytest.Mon
     assert official_packages._responds(f"https://{address}") is (trusted.name == "ca.pem")
 
 
+@pytest.mark.thorough
 def test_no_module_takes_the_defaults() -> None:
     defaults = re.compile(
         r"create_default_context|SSLContext\((?!ssl.PROTOCOL_TLS_SERVER)"

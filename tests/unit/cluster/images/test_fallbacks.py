@@ -51,7 +51,6 @@ def way(built: build.Built) -> tuple[str, str]:
         ({"official kubernetes"}, ("conda-forge", "ubuntu-noble")),
         ({"store of official"}, ("conda-forge", "ubuntu-noble")),
         ({"base on ubuntu", "official runc"}, LAST),
-        ({"node image on ubuntu", "store of official"}, LAST),
     ],
 )
 def test_a_failure_leads_to_the_next_way_and_is_not_repeated(

@@ -52,7 +52,6 @@ def lost(world: World) -> dict[str, str]:
 
 
 class TestRemoveNode:
-    @pytest.mark.parametrize("state", ["running", "stopped", "paused"])
     @pytest.mark.parametrize(
         ("item", "file", "named"),
         [
@@ -89,19 +88,18 @@ class TestRemoveNode:
             ),
         ],
     )
-    def test_data_stops_it(
-        self, world: World, state: str, item: Item, file: str, named: str
-    ) -> None:
+    def test_data_stops_it(self, world: World, item: Item, file: str, named: str) -> None:
         world.up()
         store(world, [item], file)
         node = world.provider.node(LAST)
-        {"running": node.start, "stopped": node.kill, "paused": node.pause}[state]()
-        with pytest.raises(DataInTheWay) as caught:
-            world.remove(LAST)
-        assert named in caught.value.evidence[0]
-        assert caught.value.todo[-1].endswith(
-            "kubedrill remove-node worker-2 --name lab --delete-data"
-        )
+        for change_state in (node.start, node.pause, node.kill):
+            change_state()
+            with pytest.raises(DataInTheWay) as caught:
+                world.remove(LAST)
+            assert named in caught.value.evidence[0]
+            assert caught.value.todo[-1].endswith(
+                "kubedrill remove-node worker-2 --name lab --delete-data"
+            )
         assert world.order("kubectl drain", "kubectl delete") == []
         assert node.text(file) == "orders"
 

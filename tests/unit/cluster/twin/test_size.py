@@ -37,25 +37,19 @@ def list_size_changes(spec: ClusterSpec) -> list[str]:
     return [line for line in spec.imported.changes if line.startswith(("workers:", "control pl"))]
 
 
-@pytest.mark.parametrize("drill", MAIN_DRILLS)
 @pytest.mark.parametrize(
     ("general", "tainted", "is_open", "workers"),
     [(2, 0, False, 2), (30, 0, False, 2), (2, 4, False, 3), (0, 0, True, 0), (1, 1, True, 2)],
 )
 def test_a_drill_creates_the_twin_that_up_keeps(
-    source: SourceCluster,
-    tmp_path: Path,
-    drill: str,
-    general: int,
-    tainted: int,
-    is_open: bool,
-    workers: int,
+    source: SourceCluster, tmp_path: Path, general: int, tainted: int, is_open: bool, workers: int
 ) -> None:
     shape(source, general=general, tainted=tainted, is_open=is_open)
     kept = source.twin(tmp_path)
     assert (kept.control_planes, kept.workers) == (3, workers)
-    assert create_for(drill, tmp_path).model_dump() == kept.model_dump()
-    assert find_drill(drill).explain_too_few_nodes(predict_nodes(kept)) == ""
+    for drill in MAIN_DRILLS:
+        assert create_for(drill, tmp_path).model_dump() == kept.model_dump(), drill
+        assert find_drill(drill).explain_too_few_nodes(predict_nodes(kept)) == "", drill
 
 
 def test_two_general_kinds_get_one_worker_each(source: SourceCluster, tmp_path: Path) -> None:

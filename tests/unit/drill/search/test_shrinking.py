@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import report_demo
 from search_world import WeakWorld, draw_roles
+from seeds import seeds
 
 from kubedrill.drill.report import writer
 from kubedrill.drill.report.summary import compose, stored
@@ -18,8 +19,6 @@ from kubedrill.drill.search import conclusion, method, steps
 from kubedrill.drill.search.conclusion import RoundReport, SearchResult
 from kubedrill.drill.search.method import Exploration, PlayedRound, Shortest, Steps
 from kubedrill.drill.search.steps import SearchStep
-
-SEEDS = range(25)
 
 
 def draw_order(seed: int) -> list[SearchStep]:
@@ -36,7 +35,7 @@ def find(order: list[SearchStep], world: WeakWorld) -> Shortest[int] | None:
     return method.shrink(exploration.history, world)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@seeds(25)
 def test_one_harmful_fault_is_all_that_remains(seed: int) -> None:
     order = draw_order(seed)
     harmful = random.Random(seed).choice(order).faults[-1]
@@ -45,7 +44,7 @@ def test_one_harmful_fault_is_all_that_remains(seed: int) -> None:
     assert (shortest.steps, shortest.replays) == ((SearchStep((harmful,)),), ("failed",) * 3)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@seeds(25)
 def test_a_pair_stays_whole_if_neither_fault_harms_alone(seed: int) -> None:
     order = draw_order(seed)
     pair = random.Random(seed).choice(order[1:20:2])
@@ -54,7 +53,7 @@ def test_a_pair_stays_whole_if_neither_fault_harms_alone(seed: int) -> None:
     assert shortest.steps == (pair,)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@seeds(25)
 def test_a_step_that_prepares_the_failure_is_found_among_the_last_eight(seed: int) -> None:
     order = draw_order(seed)
     last = random.Random(seed).randrange(10, 60)
@@ -66,7 +65,7 @@ def test_a_step_that_prepares_the_failure_is_found_among_the_last_eight(seed: in
     assert len(world.replayed) <= method.MAX_TRIES + method.REPLAYS
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@seeds(25)
 def test_only_a_sequence_that_has_failed_is_reported_however_chance_falls(seed: int) -> None:
     chance = random.Random(seed)
     failed_histories = []

@@ -108,6 +108,7 @@ LOST = (
 
 
 @needs_jq
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("volume", "pod", "seen"),
     [

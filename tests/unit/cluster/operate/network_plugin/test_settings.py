@@ -121,6 +121,7 @@ def test_repeated_settings_add_files_of_values(directory: Path) -> None:
     }
 
 
+@pytest.mark.thorough
 def test_a_charts_own_values_may_have_placeholders(directory: Path) -> None:
     (directory / "net" / "values.yaml").write_text("k8sServiceHost: ${API_ENDPOINT}")
     assert (
@@ -148,6 +149,7 @@ def test_helm_gets_this_clusters_addresses(directory: Path) -> None:
     assert render(wanted) == {"host": "172.28.0.11", "pods": "10.244.0.0/16"}
 
 
+@pytest.mark.thorough
 def test_an_address_in_the_charts_own_values_or_templates_is_refused(directory: Path) -> None:
     with pytest.raises(
         InvalidSpec, match=r"k8sServiceHost: 192\.168\.1\.10 is not in this cluster"
@@ -175,6 +177,7 @@ metadata: {name: {{ if $crd }}found{{ else }}missing{{ end }}}
 """
 
 
+@pytest.mark.thorough
 def test_a_chart_sees_the_crds_of_the_manifests(directory: Path) -> None:
     (directory / "crd.yaml").write_text(CRD)
     (directory / "net" / "templates" / "pool.yaml").write_text(POOL)
@@ -186,6 +189,7 @@ def test_a_chart_sees_the_crds_of_the_manifests(directory: Path) -> None:
     assert names == ["pools.net.test", "settings", "found"]
 
 
+@pytest.mark.thorough
 def test_a_loopback_api_in_a_template_is_refused_if_there_are_workers(directory: Path) -> None:
     (directory / "net" / "templates" / "settings.yaml").write_text(
         TEMPLATE.replace("{host:", "{KUBERNETES_SERVICE_HOST: localhost, host:")
@@ -196,6 +200,7 @@ def test_a_loopback_api_in_a_template_is_refused_if_there_are_workers(directory:
         render(load(directory, network))
 
 
+@pytest.mark.thorough
 def test_a_chart_comes_from_a_repository(directory: Path) -> None:
     rendering.run_helm(["package", str(directory / "net"), f"--destination={directory}"], "package")
     rendering.run_helm(["repo", "index", str(directory)], "index")
