@@ -210,6 +210,7 @@ class KubernetesProvider:
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a pod, and boot the node in it."""
+        abort = self._abort_waits  # an error may replace the event before the wait begins
         try:
             _require_no_ports_or_mounts(spec)
             network = self.network(cluster)
@@ -219,7 +220,7 @@ class KubernetesProvider:
             location = self._load(cluster)
             _create_pod(location, network, spec)
             try:
-                return self._boot(cluster, location, network, spec)
+                return self._boot(cluster, location, network, spec, abort)
             except KubedrillError:
                 with contextlib.suppress(KubedrillError):  # report the original error instead
                     location.delete_pod(spec.name)
@@ -239,13 +240,18 @@ class KubernetesProvider:
                 raise KubedrillError(f"{node.name} already has the address {address}")
 
     def _boot(
-        self, cluster: str, location: ClusterLocation, network: NetworkSpec, spec: NodeSpec
+        self,
+        cluster: str,
+        location: ClusterLocation,
+        network: NetworkSpec,
+        spec: NodeSpec,
+        abort: threading.Event,
     ) -> Node:
         """Wait for a node's pod and for the cluster's proxy, then start the node."""
         node_selector = f"--field-selector=metadata.name={spec.name}"
         proxy_selector = f"--selector=app={objects.PROXY_NAME}"
         for selector in (node_selector, proxy_selector):
-            _await_pod(location, selector, self._abort_waits, self._clock)
+            _await_pod(location, selector, abort, self._clock)
         if PROXY in network.metadata:
             host_cluster.require_reachable_proxy(network.metadata[PROXY])
         node = PodNode(location, spec.name, spec.role, spec.address, self._observer)

@@ -4,6 +4,7 @@ tests/contract tries the rest on a real one.
 """
 
 import json
+import os
 import shlex
 import stat
 import threading
@@ -137,8 +138,8 @@ class TestAPodWithoutRoom:
             f"""case "$*" in
             *--selector={objects.ROLE}*) ;;
             *" configmap "*) echo {shlex.quote(json.dumps(network))} ;;
-            *" pods "*) touch {tmp_path}/asked; echo {shlex.quote(json.dumps({"kind": "Pod", **pod}))} ;;
-        esac""",  # noqa: E501
+            *" pods "*) echo {shlex.quote(json.dumps({"kind": "Pod", **pod}))} ;;
+        esac""",
         )
         return provider
 
@@ -172,9 +173,13 @@ class TestAPodWithoutRoom:
         assert "big refuses pods of the cluster" in str(caught.value)
         assert message in str(caught.value)
 
-    def test_is_given_up_when_something_else_fails(
-        self, full: KubernetesProvider, tmp_path: Path
+    def test_is_given_up_when_something_else_fails_even_before_the_wait(
+        self, full: KubernetesProvider, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
+        hold = f"touch {tmp_path}/asked; until [ -e {tmp_path}/go ]; do sleep 0.02; done"
+        monkeypatch.setenv(
+            "SAYS", f'case "$*" in *" create "*) {hold} ;; esac\n{os.environ["SAYS"]}'
+        )
         messages = []
 
         def create() -> None:
@@ -192,12 +197,13 @@ class TestAPodWithoutRoom:
                     (tmp_path / "asked").exists,
                     lambda yes: (yes, str(messages)),
                     within=20,
-                    what="a look at the pod",
+                    what="the creation of the pod",
                 )
                 raise KeyboardInterrupt
 
         with pytest.raises(KeyboardInterrupt):
             interrupted()
+        (tmp_path / "go").touch()
         waits.join(20)
         assert ["given up" in one for one in messages] == [True]
 
