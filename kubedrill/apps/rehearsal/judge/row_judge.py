@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 from itertools import product
 from typing import NamedTuple
 
@@ -121,8 +122,9 @@ class RowJudge:
             elif part is self.parts[0]:
                 yield LimitWindow(self._event.window)
 
-    def list_outages(self) -> list[Gap]:
-        """Return the outages of all series."""
+    @cached_property
+    def outages(self) -> Sequence[Gap]:
+        """The outages of all series."""
         gaps: list[Gap] = []
         for span, series in product(self.list_windows(DOWNTIME), self.measured.series):
             gaps += judge.find_gaps(series.select(span.window), self._build_sampling(series, span))

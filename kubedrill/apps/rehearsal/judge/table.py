@@ -349,7 +349,7 @@ def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
     kept_requests = replace(measured, series=measured.series[1:]).list_requests_in(*windows)
     latencies = outages.list_latencies(requests)
     failed = outages.select_failed(requests)
-    longest_outage = outages.measure_longest(() if is_slow else judge.list_outages())
+    longest_outage = outages.measure_longest(() if is_slow else judge.outages)
     recovery = recoveries.find_longest(() if is_slow else judge.list_recoveries())
     cell = replace(
         cell,
@@ -385,7 +385,7 @@ def _add_notes(
         names = [shlex.quote(f"{failure}:{judge.row.service}") for failure in counts]
         flags = " ".join(f"--accept {name}" for name in names)
         remarks.append(f"if that loses no work, add {flags}")
-    remarks += crashes.describe_defaults(cell.service, judge.list_outages(), judge.parts)
+    remarks += crashes.describe_defaults(cell.service, judge.outages, judge.parts)
     share, seconds = crashes.measure_loss(judge.measured, judge.parts)
     if share and cell.state == "ok":
         remarks.append(crashes.CRASH_EXPLANATION)

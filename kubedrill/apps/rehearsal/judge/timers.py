@@ -102,7 +102,7 @@ def _describe(kind: str, estimate: _Estimate) -> str:
 def _estimate_durations(judge: RowJudge, kind: str, saved_grace: float) -> Iterator[_Estimate]:
     """Yield the length of each outage, or of each recovery, that one of the waits has ended."""
     row = judge.row.name
-    outages = judge.list_outages()
+    outages = judge.outages
     for part in judge.parts:
         eviction = part.eviction
         if eviction is None:
@@ -175,7 +175,7 @@ def _estimate_in_drill(judge: RowJudge, kind: str, saved_grace: float) -> Iterat
         if not times or times[-1] - times[0] < (NODE_GRACE - saved_grace) / 2:
             continue
         if kind == DOWNTIME:
-            seconds = max((outage.measured for outage in judge.list_outages()), default=0)
+            seconds = max((outage.measured for outage in judge.outages), default=0)
             if seconds >= (NODE_GRACE - saved_grace) / 2:
                 yield _Estimate(seconds + saved_grace)
         elif kind == RECOVERY_TIME:
