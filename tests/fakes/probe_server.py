@@ -121,6 +121,7 @@ class Server:
 
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # else each body follows its headers 40 ms late
     place: Server
 
     def log_message(self, format: str, *args: Any) -> None:

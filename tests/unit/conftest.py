@@ -3,13 +3,14 @@
 import functools
 import gc
 import os
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from kubedrill.cluster.images import digest
-from kubedrill.system import paths
+from kubedrill.system import paths, wait
 
 _IMAGES = paths.repository() / "images"
 _hash_tree = digest.hash_tree
@@ -20,6 +21,15 @@ def _hash_images_once(folder: Path, **options: tuple[str, ...]) -> str:
     """No test changes the checkout's images/, and hashing it would be a tenth of all work."""
     hash_tree = _hash_tree_once if folder.is_relative_to(_IMAGES) else _hash_tree
     return hash_tree(folder, **options)
+
+
+class _ShortPauses:
+    """Real time, in which a wait looks again soon. Fakes are ready long before a cluster is."""
+
+    monotonic = staticmethod(time.monotonic)
+
+    def sleep(self, seconds: float) -> None:
+        time.sleep(min(seconds, 0.05))  # noqa: TID251
 
 
 def pytest_collection_finish() -> None:
@@ -70,4 +80,5 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
         # A task that a test runs by mistake must not find this host's clusters.
         patch.setenv("DOCKER_HOST", f"unix://{nobodys_home}/docker.sock")
         patch.setattr(digest, "hash_tree", _hash_images_once)
+        patch.setitem(wait.until.__kwdefaults__, "clock", _ShortPauses())
         yield

@@ -71,8 +71,7 @@ def run(console: Console) -> int:
 
 def list_parallel_options() -> list[str]:
     """Return the options with which pytest spreads unit tests over the cores."""
-    # Many tests wait for a timeout, so one more process keeps the cores busy.
-    return [f"--numprocesses={facts.cores() + 1}", "--dist=worksteal"]
+    return [f"--numprocesses={facts.cores()}", "--dist=worksteal"]
 
 
 def build_pytest_command(*arguments: str | Path) -> list[str]:

@@ -152,7 +152,11 @@ def test_no_workload_reaches_the_document(world: World) -> None:
     [
         ("echo password; echo is forbidden >&2; exit 1", "you may not list them"),
         ("echo password; exit 1", "kubectl could not read them"),
-        ("echo password; exec sleep 30", "reading them took more than 2 s"),
+        pytest.param(
+            "echo password; exec sleep 30",
+            "reading them took more than 2 s",
+            marks=pytest.mark.thorough,
+        ),
         ("echo password", "checkup could not examine them"),
         ("""echo '{"items": [{"password": 1}]}'; exit""", "checkup could not examine them"),
     ],

@@ -23,6 +23,8 @@ from kubedrill.drill.faults.control_plane.certificates import (
 from kubedrill.drill.faults.model import Command, Fault, Plan
 from kubedrill.system import shell
 
+pytestmark = pytest.mark.thorough
+
 MARK = "0badcafe"
 RENEW = RenewCertificates("control-plane-1", "kind: ClusterConfiguration\n", "load-balancer")
 KUBELET = ShortKubeletCertificate("control-plane-1")

@@ -20,6 +20,8 @@ from kubedrill.drill.faults.control_plane.etcd import (
 from kubedrill.drill.faults.model import ANY_MEMBER, Fault, Plan, parse_actions
 from kubedrill.system.paths import repository
 
+pytestmark = pytest.mark.thorough
+
 DATA = repository() / "tests" / "data"
 
 QUORUM = LoseQuorum(ONE, (TWO, THREE))

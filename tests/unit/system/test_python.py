@@ -6,6 +6,8 @@ import pytest
 
 from kubedrill.system import paths, python, shell
 
+pytestmark = pytest.mark.thorough
+
 
 @pytest.mark.parametrize("module", ["kubedrill", "pytest"])
 def test_nothing_is_imported_from_the_working_directory(tmp_path: Path, module: str) -> None:

@@ -22,6 +22,7 @@ print(time.time())
 """  # noqa: E501
 
 
+@pytest.mark.thorough
 def test_each_wait_lasts_by_the_slowed_clock_and_the_date_falls_behind(tmp_path: Path) -> None:
     start = int(time.time()) - 10_000
     variables = slowed.clock(tmp_path, 10, start)

@@ -69,6 +69,7 @@ def test_a_full_disk_is_named_with_the_way_to_remove_runs() -> None:
     assert "prune --runs-older-than" in str(error)
 
 
+@pytest.mark.thorough
 def test_output_to_a_full_disk_is_an_error() -> None:
     command = shlex.join(python.build_command("kubedrill", "prune", "--dry", "--runs-older-than=9"))
     result = shell.run(["sh", "-c", f"{command} >/dev/full"], check=False)

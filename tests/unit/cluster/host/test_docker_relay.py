@@ -28,7 +28,7 @@ class FakeDaemon(http.server.BaseHTTPRequestHandler):
 @pytest.fixture
 def daemon() -> Iterator[http.server.ThreadingHTTPServer]:
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), FakeDaemon) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
         server.shutdown()
 

@@ -209,6 +209,7 @@ def test_a_default_cluster_needs_no_more_than_the_kernel_gives(tmp_path: Path) -
     check(proc_with(tmp_path, 128))
 
 
+@pytest.mark.thorough
 def test_where_docker_is_silent_the_table_says_so(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:

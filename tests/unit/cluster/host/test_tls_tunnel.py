@@ -17,6 +17,8 @@ from kubedrill.cluster.host.docker.tls_tunnel import TlsTunnel
 from kubedrill.system import paths, shell
 from kubedrill.system.errors import KubedrillError
 
+pytestmark = pytest.mark.thorough
+
 
 def make_key(file: Path) -> str:
     kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]

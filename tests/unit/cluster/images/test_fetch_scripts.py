@@ -17,6 +17,8 @@ import pytest
 
 from kubedrill.system import paths, shell
 
+pytestmark = pytest.mark.thorough
+
 IMAGES = paths.repository() / "images"
 KUBERNETES = "dl.k8s.io/release/v1.37.2/bin/linux/amd64"
 CONTAINERD = (

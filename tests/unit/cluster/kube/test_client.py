@@ -97,7 +97,7 @@ class Api(ThreadingHTTPServer):
         self.answers: dict[str, tuple[int, bytes]] = {}
         self.asked: list[str] = []
         self.given: list[Any] = []
-        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+        threading.Thread(target=self.serve_forever, args=(0.005,), daemon=True).start()
 
     def lists(self, path: str, *items: Any) -> None:
         self.answers[path] = (200, json.dumps({"kind": "List", "items": items}).encode())

@@ -80,6 +80,7 @@ class TestNewCluster:
         with pytest.raises(TimedOut, match="started with --force-new-cluster"):
             etcd.wait_until_serving(left, 0.1)
 
+    @pytest.mark.thorough
     def test_one_that_does_not_start_keeps_no_flag(self, node: Node, left: base.Node) -> None:
         node.put("bin/crictl", "#!/bin/sh\nexit 1\n")
         with pytest.raises(TimedOut):

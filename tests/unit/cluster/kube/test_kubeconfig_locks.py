@@ -45,6 +45,7 @@ def in_processes(count: int, work: Callable[[int], None]) -> list[int | None]:
     return [process.exitcode for process in processes]
 
 
+@pytest.mark.thorough
 def test_eight_processes_at_once_lose_nothing(config: Path) -> None:
     config.write_text(FOREIGN)
     statuses = in_processes(
@@ -217,6 +218,7 @@ def test_a_killed_kubedrill_blocks_and_damages_nothing(
     assert not config.with_name("config.lock").exists()
 
 
+@pytest.mark.thorough
 def test_the_lock_that_a_killed_older_version_left_is_taken_over(config: Path) -> None:
     config.with_name("config.lock").write_text(f"kubedrill {platform.node()} 999999999\n")
     kubeconfig.merge_into(config, "lab", ADMIN, SERVER)

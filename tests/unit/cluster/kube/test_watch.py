@@ -32,7 +32,7 @@ class Api(ThreadingHTTPServer):
         self.streams: queue.Queue[list[object]] = queue.Queue()
         self.ended = threading.Event()
         self.statuses: queue.Queue[int] = queue.Queue()
-        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+        threading.Thread(target=self.serve_forever, args=(0.005,), daemon=True).start()
 
     @property
     def kubeconfig(self) -> str:

@@ -109,6 +109,7 @@ def make_snapshot(place: Path, chain: str) -> None:
 
 
 @needs_gnu_tar
+@pytest.mark.thorough
 def test_links_are_listed_while_snapshots_are_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -177,6 +177,7 @@ def test_a_client_that_measures_never_retries(api: BusyApi) -> None:
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+@pytest.mark.thorough
 def test_readers_that_use_kubectl_survive_the_same(api: BusyApi) -> None:
     api.refusals = [(429, "0")]
     api.expiry = {"continue": "new-500"}

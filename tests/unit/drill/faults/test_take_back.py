@@ -22,6 +22,8 @@ from kubedrill.drill.faults.undo import older_entries
 from kubedrill.drill.faults.undo.steps import KeepEdits, KeepObjects, RunsAsWritten
 from kubedrill.learn.course.practice import HiddenFault
 
+pytestmark = pytest.mark.thorough
+
 API, MARK = "kube-apiserver", "0badcafe"
 FILE = f"kubernetes/manifests/{API}.yaml"
 PATH = f"/etc/{FILE}"

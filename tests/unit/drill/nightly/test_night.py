@@ -55,6 +55,7 @@ def count_minutes(night: Night) -> float:
     return others * TABLE.minutes.margin + sum(math.ceil(job.minutes) for job in night.jobs)
 
 
+@pytest.mark.thorough
 class TestOurs:
     @pytest.mark.parametrize("times", [0.3, 1, 1.1, 2])
     def test_each_night_fits_and_has_the_mission_and_a_vm(self, times: float) -> None:

@@ -33,6 +33,7 @@ def ours() -> plan.MatrixPlan:
     return plan.build_plan(config.load(drills=[one.name for one in DRILLS]), DRILLS)
 
 
+@pytest.mark.thorough
 class TestOurs:
     """matrix.toml itself, with the drills of scenarios/."""
 

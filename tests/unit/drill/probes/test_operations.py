@@ -16,6 +16,7 @@ from kubedrill.drill.results import linearizability, porcupine
 keys, server, way = probe_server.keys, probe_server.server, probe_server.way  # fixtures
 
 
+@pytest.mark.thorough  # Porcupine is compiled first
 class TestHistory:
     """What probes put on record, as Porcupine judges it."""
 

@@ -133,6 +133,7 @@ def test_a_kubeconfig_that_lacks_something_is_an_error_without_its_secrets(
         assert "LS0t" not in str(raised.value)
 
 
+@pytest.mark.thorough
 def test_a_hang_of_three_seconds_is_a_downtime_of_three_seconds(
     server: Server, way: Access
 ) -> None:

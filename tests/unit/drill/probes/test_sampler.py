@@ -147,6 +147,7 @@ def test_what_a_probe_raises_is_on_record() -> None:
     assert probe.closed
 
 
+@pytest.mark.thorough
 def test_a_question_that_outlasts_its_timeout_is_a_broken_probe() -> None:
     sampler = Sampler(FakeProbe(), FakePace(until=5.05), timeout=0.01, asker=Never())
     sampler.start()

@@ -54,6 +54,7 @@ def test_writes_are_classified(
     assert (outcome, why in detail, detail[:2]) == (expected, True, "#5"), detail
     server.before = late
     assert probe.ask(PLENTY)[0] == "ok"
+    server.before = lambda _: True
     assert set(read_numbers(server.maps["probe-r-02"])) | {6} >= {2, 6}
     assert 5 not in {n for numbers in probe.read_back().values() for n in numbers}
 
@@ -126,6 +127,7 @@ def test_a_first_write_whose_answer_is_lost_is_taken_up(server: Server, way: Acc
     assert probe.read_back()["probe-r-01"] == (1, 5)
 
 
+@pytest.mark.thorough
 def test_lost_writes_are_found_from_the_samples_alone(
     server: Server, way: Access, tmp_path: Path
 ) -> None:

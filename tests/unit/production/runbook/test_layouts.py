@@ -87,6 +87,7 @@ def test_an_unusable_inventory_is_refused(path: str, reason: str) -> None:
         files.collect(write({"a.yml": PLAY}, "-i", path))
 
 
+@pytest.mark.thorough
 def test_a_virtual_environment_stays_behind_and_a_large_directory_is_named() -> None:
     runbook = write({"a.yml": PLAY, "env/pyvenv.cfg": "", "old/dumps/a": "", "old/dumps/b": ""})
     assert files.collect(runbook).left_out == {"env": "a virtual environment"}

@@ -136,6 +136,7 @@ def test_a_charts_own_values_may_have_placeholders(directory: Path) -> None:
         (", version: 2.0.0", "has the version 1.0.0, and not 2.0.0"),
     ],
 )
+@pytest.mark.thorough
 def test_a_chart_that_is_not_what_was_meant_is_refused(
     directory: Path, keys: str, error: str
 ) -> None:
@@ -144,6 +145,7 @@ def test_a_chart_that_is_not_what_was_meant_is_refused(
         PluginSource(wanted.network).check(wanted)
 
 
+@pytest.mark.thorough
 def test_helm_gets_this_clusters_addresses(directory: Path) -> None:
     wanted = load(directory, "network: {chart: net, values: values.yaml}\ncontrolPlanes: 3")
     assert render(wanted) == {"host": "172.28.0.11", "pods": "10.244.0.0/16"}
