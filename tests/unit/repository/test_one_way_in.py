@@ -41,6 +41,7 @@ TRUSTED = {
     "production/runbook/upgrades/images.py",
     "drill/run/sampling/service_probes.py",
     "cluster/twin/running/edited_files.py",
+    "system/generated_yaml.py",  # PARSER finds its callers, too
 }
 
 
