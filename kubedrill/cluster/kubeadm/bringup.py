@@ -189,7 +189,8 @@ class BringUp:
     def create_bare_nodes(self) -> None:
         """Create all nodes and prepare them for kubeadm, which a learner runs."""
         balancer_keys = [BALANCER] if self.spec.control_planes > 1 else []
-        with self.provider.kept_open(), parallel.ThreadPool() as pool:
+        # The provider must learn of an error before the pool waits for its threads.
+        with parallel.ThreadPool() as pool, self.provider.kept_open():
             boots = self._begin_boots(pool, [*balancer_keys, *self.spec.node_keys()])
             for key, boot in boots.items():
                 node = boot.result()

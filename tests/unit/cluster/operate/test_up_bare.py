@@ -2,15 +2,19 @@
 and no other task removes them.
 """
 
+import threading
+
 import cluster_world
 import pytest
 from cluster_world import World
 
 from kubedrill.cli.commands import operations
 from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.nodes.base import NodeSpec
 from kubedrill.cluster.operate import cluster
 from kubedrill.cluster.operate.health import status
 from kubedrill.system.errors import KubedrillError, NotFound
+from kubedrill.system.wait import until
 
 world = cluster_world.world  # a fixture
 THREE = ClusterSpec(control_planes=3, workers=1)
@@ -70,3 +74,21 @@ def test_nodes_stop_and_start(
         on(world.console, "lab")
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
         assert "unfinished installation by hand" in capsys.readouterr().out.splitlines()[-1]
+
+
+def test_a_failure_reaches_the_provider_while_other_nodes_wait(world: World) -> None:
+    """That of pods ends their waits when `kept_open` ends."""
+    is_waiting, has_given_up = threading.Event(), threading.Event()
+
+    def create(spec: NodeSpec) -> None:
+        if spec.role == "control-plane":
+            assert is_waiting.wait(10)
+            raise KubedrillError("no room")
+        is_waiting.set()
+        until(lambda: world.provider.keepers, lambda count: not count, within=10, what="the end")
+        has_given_up.set()
+
+    world.provider.before_create = create
+    with pytest.raises(KubedrillError, match="no room"):
+        world.up(bare=True)
+    assert has_given_up.is_set()
