@@ -138,4 +138,5 @@ def test_a_long_election_fails_and_is_named(tmp_path: Path) -> None:
     if verdict.startswith("INCONCLUSIVE") and "too busy" in verdict:
         pytest.skip(verdict)
     assert verdict.startswith("FAILED")
-    assert "--election-timeout=10000" in verdict
+    causes = [line for line in result.output.splitlines() if line.startswith("cause:")]
+    assert any("--election-timeout=10000" in line for line in causes), result.output[-3000:]

@@ -122,7 +122,7 @@ def test_names(minikube: Path) -> None:
 
 
 def test_a_measurement(minikube: Path) -> None:
-    _passes(minikube, "kubedrill measure --context minikube --for 10s", "PASSED: ")
+    _passes(minikube, "kubedrill measure --context minikube --for 10s", "MEASURED: ")
 
 
 def _passes(kubeconfig: Path, command: str, expect: str) -> None:
