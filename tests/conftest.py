@@ -159,7 +159,7 @@ def _forget_earlier_tests() -> None:
     endings._first_signal = None
     endings._is_urgent = False
     masks.SECRETS.clear()
-    masks.HOSTS.clear()
+    masks.PRIVATE.clear()
 
 
 @contextlib.contextmanager

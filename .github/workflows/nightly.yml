@@ -278,19 +278,18 @@ jobs:
           overwrite: true
       - name: Prepare the site
         run: |
-          runs="$XDG_STATE_HOME/kubedrill/runs"
-          .venv/bin/invoke report --trends
-          # A page holds what it shows; what it was made of stays in the artifacts. A site may have 1 GB.
-          find "$runs" -mindepth 4 -maxdepth 4 '(' -name samples -o -name logs -o -name operations.jsonl ')' -exec rm -r {} +
+          site="$XDG_STATE_HOME/kubedrill/site"
           .venv/bin/invoke report --publish
+          # A page holds what it shows; what it was made of stays in the artifacts. A site may have 1 GB.
+          find "$site" -mindepth 4 -maxdepth 4 -name samples -exec rm -r {} +
           # Caches are evicted: from the page a later night takes it again (.github/actions/history).
-          cp "$XDG_STATE_HOME/kubedrill/history.jsonl" "$runs"
+          cp "$XDG_STATE_HOME/kubedrill/history.jsonl" "$site"
       - id: upload
         uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
         with:
           # A run that is tried again finds that of the try before.
           name: github-pages-${{ github.run_attempt }}
-          path: /opt/kubedrill/state/kubedrill/runs
+          path: /opt/kubedrill/state/kubedrill/site
       # Last, since the page of a bad night is published, too. Of 3, the jobs have warned or failed.
       - name: Fail if a drill failed or did not run, or a build fell back
         env:

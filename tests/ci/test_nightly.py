@@ -149,7 +149,7 @@ class TestReports:
 
     def test_what_is_published_is_the_folder_of_pages(self, state: str) -> None:
         (publish,) = using(NIGHTLY["page"]["steps"], "upload-pages-artifact")
-        assert publish["with"]["path"] == f"{state}/runs"
+        assert publish["with"]["path"] == f"{state}/site"
 
     def test_a_publication_that_is_run_again_finds_the_page(self) -> None:
         """The number of the attempt has grown by then.

@@ -214,11 +214,12 @@ class TestPage:
             result = self.step(tmp_path, name)
             assert result.status == 0, result.output
         assert self.judge(tmp_path) == 1
-        page = (runs / "index.html").read_text()
+        site = runs.with_name("site")
+        page = (site / "index.html").read_text()
         assert "FAILED: 1 failed, 3 passed" in page
         for link in ("trends.html", "combinations.html", report.parent.relative_to(runs)):
             assert f'href="{link}' in page
-            assert (runs / link).exists()
+            assert (site / link).exists()
         assert "| patch | **FAILED**<br>" in (tmp_path / "summary").read_text()
-        assert records.read(runs / "history.jsonl") == (bring_up(1),)
-        assert not list(runs.rglob("samples"))
+        assert records.read(site / "history.jsonl") == (bring_up(1),)
+        assert not list(site.rglob("samples"))

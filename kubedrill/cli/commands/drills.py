@@ -11,9 +11,8 @@ from kubedrill.cli.drill_runs import document
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.host.cpu import DISTURBED_SHARE
 from kubedrill.drill.judge.words import sentences
-from kubedrill.drill.report import changes, formatting, trends
+from kubedrill.drill.report import changes, formatting, site, trends
 from kubedrill.drill.report.index import write_index
-from kubedrill.drill.report.publish import share
 from kubedrill.drill.results import history, run_directories, run_files
 from kubedrill.drill.results.run import Run
 from kubedrill.system import dry_run, live_line, paths
@@ -117,7 +116,7 @@ def _judge_again(directory: Path) -> tuple[Run, Run]:
 
 
 def publish(console: Console) -> None:
-    """Prepare the reports of all runs for a web server: `report --publish`.
+    """Write a directory for a web server, with the reports of all runs: `report --publish`.
 
     Also write the page that shows when each drill last ran on each cluster of the nightly matrix.
     """
@@ -126,16 +125,18 @@ def publish(console: Console) -> None:
     from kubedrill.drill.results import nights
 
     runs = paths.state() / "runs"
-    dry_run.stop_before_change(f"rewrite the pages in {runs} for a web server")
-    runs.mkdir(parents=True, exist_ok=True)
-    page_count = share(runs)
-    console.say(f"{page_count} pages now share one copy of the timeline's code")
-    combinations_page = matrix.write_combinations(runs)
-    console.say(f"when each combination last ran: {combinations_page}")
-    if (runs / nights.PARTS).is_dir():  # a night was joined here, and its page stays the first
-        matrix_night.join(console, runs)
+    directory = paths.state() / "site"
+    dry_run.stop_before_change(f"write public copies of all runs into {directory}")
+    run_count = site.write(runs, directory, console.line)
+    console.say(f"copied {formatting.count(run_count, 'run')}, without logs and production's hosts")
+    matrix.write_combinations(directory)
+    records = history.read()
+    if records:
+        trends.write(records, directory / "trends.html")
+    if (directory / nights.PARTS).is_dir():  # a night was joined here, and its page stays the first
+        matrix_night.join(console, directory)
     else:
-        write_index(runs)
+        console.line(str(write_index(directory)))
 
 
 def show_trends(console: Console) -> None:

@@ -17,13 +17,13 @@ from kubedrill.drill.report import junit, publish
 from kubedrill.drill.report.night import cell_results, selection, views
 from kubedrill.drill.report.night import directory as night_directory
 from kubedrill.drill.report.night.model import NightSummary
-from kubedrill.drill.results import history, nights, outcomes
+from kubedrill.drill.results import history, nights, outcomes, private_hosts
 from kubedrill.drill.results.nights import PARTS, CellResult, NightCell, NightPart, NightPlan
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, paths
 from kubedrill.system.documents import reading
 from kubedrill.system.errors import NotFound
-from kubedrill.system.masking.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import PRIVATE, SECRETS
 from kubedrill.system.terminal.console import Console
 
 
@@ -190,7 +190,7 @@ class _Recorder:
 
     def _mask[Data](self, data: Data) -> Data:
         masked = SECRETS.in_data(data)
-        return masked if self._publishes_all else HOSTS.in_data(masked)
+        return masked if self._publishes_all else PRIVATE.in_data(masked)
 
     def _mask_result(self, result: CellResult) -> CellResult:
         """Mask all but the names by which a result is found. An entry may be named after a host."""
@@ -215,6 +215,7 @@ class _Recorder:
         if outcome.report not in self._results_by_report:
             source = outcome.report.parent
             try:
+                PRIVATE.add(private_hosts.load(source))  # the run's process has found more
                 result = cell_results.add_report(result, outcome, source)
                 target = self._directory / source.name
                 publish.copy_run(

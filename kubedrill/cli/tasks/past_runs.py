@@ -24,8 +24,8 @@ from kubedrill.cli.task import (
         "list": "open the index of all runs instead",
         "again": "judge the run again from its saved samples, and update its report",
         "trends": "open the page of all figures over time, and print changes beyond the noise",
-        "publish": "prepare all pages for a web server: move their shared part to one file, "
-        "and add a page of when each combination of the matrix last ran",
+        "publish": "copy all reports into a directory for a web server, without logs and "
+        "production's hosts",
         "json": f"{JSON_HELP}, as `scenario` does, and open no browser",
     },
     values={"drill": "NAME"},

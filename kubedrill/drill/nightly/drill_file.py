@@ -148,7 +148,7 @@ def read(path: Path, flags: Sequence[ScenarioFlag], environment: Mapping[str, st
     for entry in entries:
         names = [entry.name, entry.drill, *itertools.chain(*entry.axes.values())]
         masks.keep_readable(names)
-        masks.HOSTS.readable.update(names)
+        masks.PRIVATE.readable.update(names)
     directory = path.absolute().parent
     file = DrillFile(source.name, directory, axes, entries)
     file.require_no_problems(reader.problems)

@@ -1,45 +1,64 @@
-"""Prepare reports for a web server: choose a night's files, and shrink the pages.
+"""Make the copy of a run that others may read: for a night, a web server or `rehearse --out`.
 
-Each report of a run embeds Plotly's script, about 5 MB, so that it works as a single file. On a
-server, all reports can share one copy.
+Pages are written anew from masked data, since they shorten and escape names. Each embeds Plotly's
+script, about 5 MB, so that it works as a single file. On a server, all pages share one copy.
 """
 
 import re
 import shutil
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.drill.report import junit
 from kubedrill.drill.report.page import library, render
 from kubedrill.drill.report.summary import compose, stored
-from kubedrill.drill.results import run_files
-from kubedrill.drill.results.run_files import samples_file
+from kubedrill.drill.results import private_hosts, run_files
+from kubedrill.drill.results.run import Run, Sample
 from kubedrill.system import paths
-from kubedrill.system.masking.masks import HOSTS
+from kubedrill.system.masking.masks import PRIVATE, SECRETS, PrivateMask
 
 LIBRARY = "plotly.min.js"
+# What a published page advises in place of `compose.READ_THE_LOGS`.
+FIND_THE_LOGS = "read the timeline; the logs of nodes and pods stay in the directory of the run"
 _PUBLIC_JSON_PATTERNS = ("*.json", "samples/*.jsonl")
 # What `explore` has written.
 _FOUND_DRILLS = "found_*.py"
-_GET_THE_LOGS = b"read the timeline; a night has the logs of nodes and pods only with --publish-all"
-_LINK_TO_OTHER_RUN = re.compile(rb'<a href="\.\./[^"]*">')
-# All text in a page is escaped, so only our own tag can end this element.
-_LOGS = re.compile(rb'<details class="logs">.*?</details>', re.DOTALL)
+_LINK_TO_OTHER_RUN = re.compile(r'<a href="\.\./[^"]*">')
 
 
-def share(runs: Path) -> int:
-    """Move Plotly's script out of all pages below the directory `runs`, into one file there.
+class Censor:
+    """Takes secrets, production's hosts and the output of probes out of what runs have stored."""
 
-    The pages lose their logs, and their content security policy is extended to allow scripts from
-    their own server. The function is idempotent.
+    def __init__(self, *run_directories: Path) -> None:
+        self._private = PrivateMask(PRIVATE.list_hosts())
+        for directory in run_directories:
+            self._private.add(private_hosts.load(directory))
+        self._private.readable = PRIVATE.readable
 
-    Returns:
-        The number of pages that were changed.
-    """
-    paths.write_atomically(runs / LIBRARY, library())
-    changed_pages = [page for page in sorted(runs.rglob("*.html")) if _share_page(page, runs)]
-    for page in changed_pages:
-        paths.write_atomically(page, drop_logs(page.read_bytes()))
-    return len(changed_pages)
+    def in_data[Data](self, data: Data) -> Data:
+        return self._private.in_data(SECRETS.in_data(data))
+
+    def copy_file(self, source: Path, target: Path) -> None:
+        """Copy a file of JSON or of text."""
+        is_json = source.suffix in (".json", ".jsonl")
+        with (
+            paths.replacing(target) as unfinished,
+            source.open(encoding="utf-8") as lines,
+            unfinished.open("w", encoding="utf-8") as sink,
+        ):
+            sink.writelines(map(self._in_json if is_json else self.in_data, lines))
+
+    def _in_json(self, line: str) -> str:
+        return self._private.in_json(SECRETS.in_json(line))
+
+
+def render_page(run: Run, samples: Mapping[str, Sequence[Sample]], source: Path) -> str:
+    """Return the public page of the run in the directory `source`."""
+    context = replace(stored.read(run, source), log=())
+    previous = [source.parent / run.invocation.previous] if context.previous else []
+    page = render(*Censor(source, *previous).in_data((run, samples, context)))
+    return _drop_link_to_previous(page).replace(compose.READ_THE_LOGS.advice, FIND_THE_LOGS)
 
 
 def write_library(root: Path) -> None:
@@ -52,61 +71,40 @@ def copy_run(source: Path, target: Path, root: Path, *, publishes_all: bool = Fa
     """Copy a run to a directory below `root`, where its page uses `write_library`'s script.
 
     Args:
-        publishes_all: also copy logs and commands, and keep production's host names.
+        publishes_all: also copy logs and commands, and keep hosts and the output of probes.
     """
     if publishes_all:
         shutil.copytree(source, target, dirs_exist_ok=True, copy_function=paths.copy_atomically)
+        page = _drop_link_to_previous((source / "index.html").read_text("utf-8"))
     else:
-        _copy_public_files(source, target)
-    page = target / "index.html"
-    _share_page(page, root)
-    paths.write_atomically(page, drop_link_to_previous(page.read_bytes()))
+        page = _copy_public_files(source, target)
+    path_to_root = "../" * len(target.relative_to(root).parts)
+    paths.write_atomically(target / "index.html", _use_shared_library(page, path_to_root))
 
 
-def drop_link_to_previous(page: bytes) -> bytes:
-    """Return a page for a copy of its run. The previous run is not copied with it."""
-    return _LINK_TO_OTHER_RUN.sub(b"<a>", page)
-
-
-def drop_logs(page: bytes) -> bytes:
-    """Return a page without what components have logged, which may hold addresses and names."""
-    return _LOGS.sub(b"", page)
-
-
-def _copy_public_files(source: Path, target: Path) -> None:
-    for pattern in _PUBLIC_JSON_PATTERNS:
+def _copy_public_files(source: Path, target: Path) -> str:
+    """Copy all but the page, and return that."""
+    run = run_files.load(source)
+    censor = Censor(source)
+    for pattern in (*_PUBLIC_JSON_PATTERNS, _FOUND_DRILLS):
         for file in source.glob(pattern):
-            with (
-                paths.replacing(target / file.relative_to(source)) as unfinished,
-                file.open(encoding="utf-8") as lines,
-                unfinished.open("w", encoding="utf-8") as sink,
-            ):
-                sink.writelines(map(HOSTS.in_json, lines))
-    for drill in source.glob(_FOUND_DRILLS):
-        paths.write_atomically(target / drill.name, HOSTS.in_text(drill.read_text("utf-8")))
-    page = (source / "index.html").read_bytes()
-    junit_file = (source / "junit.xml").read_bytes()
-    if HOSTS.values:
-        # Write both anew from the data: they shorten and escape names, and the page has scripts.
-        run = run_files.load(source)
-        context = HOSTS.in_data(stored.read(run, source))
-        run = HOSTS.in_data(run)
-        sampled = [probe.name for probe in run.lanes if samples_file(target, probe.name).exists()]
-        samples = {probe: run_files.read_samples(target, probe) for probe in sampled}
-        page = render(run, samples, context).encode("utf-8", "replace")
-        junit_file = junit.xml(run)
-    page = drop_logs(page).replace(compose.READ_THE_LOGS.advice.encode(), _GET_THE_LOGS)
-    paths.write_atomically(target / "index.html", page)
-    paths.write_atomically(target / "junit.xml", junit_file)
+            censor.copy_file(file, target / file.relative_to(source))
+    paths.write_atomically(target / "junit.xml", junit.xml(censor.in_data(run)))
+    samples = {
+        probe.name: run_files.read_samples(source, probe.name)
+        for probe in run.lanes
+        if run_files.samples_file(source, probe.name).exists()
+    }
+    return render_page(run, samples, source)
 
 
-def _share_page(page: Path, root: Path) -> bool:
-    """Let a page use the script in `root`, and return whether the page was changed."""
-    inline_script = f"<script>{library()}</script>"
-    content = page.read_text(encoding="utf-8", errors="replace")
-    if inline_script not in content:
-        return False
-    path_to_root = "../" * len(page.parent.relative_to(root).parts)
-    content = content.replace(inline_script, f'<script src="{path_to_root}{LIBRARY}"></script>', 1)
-    paths.write_atomically(page, content.replace("script-src ", "script-src 'self' ", 1))
-    return True
+def _drop_link_to_previous(page: str) -> str:
+    """The previous run is not copied with this one."""
+    return _LINK_TO_OTHER_RUN.sub("<a>", page)
+
+
+def _use_shared_library(page: str, path_to_root: str) -> str:
+    """Let a page load Plotly from its server, which its content security policy must allow."""
+    shared_script = f'<script src="{path_to_root}{LIBRARY}"></script>'
+    page = page.replace(f"<script>{library()}</script>", shared_script, 1)
+    return page.replace("script-src ", "script-src 'self' ", 1)

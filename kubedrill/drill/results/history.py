@@ -25,7 +25,7 @@ from kubedrill.drill.results import old_history
 from kubedrill.drill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import formats, paths
 from kubedrill.system.errors import KubedrillError
-from kubedrill.system.masking.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import PRIVATE, SECRETS
 
 SCHEMA = 1
 # A probe that sent no request for longer than this may have missed an outage, so its figures are
@@ -135,7 +135,7 @@ def file() -> Path:
 def append(record: Record, target: Path | None = None) -> None:
     line = json.dumps({"schema": SCHEMA, **asdict(record)})
     # A night publishes its lines, and CI the whole file.
-    _append_line(HOSTS.in_json(SECRETS.in_json(line)), target or file())
+    _append_line(PRIVATE.in_json(SECRETS.in_json(line)), target or file())
 
 
 def append_timings(timings: UpTimings | None) -> None:

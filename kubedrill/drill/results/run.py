@@ -62,8 +62,7 @@ class Sample:
 
     def __post_init__(self) -> None:
         # Mask now, since the judge quotes only the beginning.
-        if SECRETS.values:
-            object.__setattr__(self, "detail", SECRETS.in_text(self.detail))
+        object.__setattr__(self, "detail", SECRETS.in_text(self.detail))
 
     def to_line(self) -> str:
         """Return the sample as a line of its probe's file."""

@@ -42,6 +42,7 @@ from kubedrill.drill.run.recording import component_logs
 from kubedrill.drill.run.sampling.monitor import POD, SECOND_POD
 from kubedrill.system import parallel
 from kubedrill.system.errors import Busy, ClusterHint, CommandFailed, KubedrillError, TimedOut
+from kubedrill.system.masking import user_data
 from kubedrill.system.shell import Result
 from kubedrill.system.terminal.console import Console
 from kubedrill.system.wait import Clock, until
@@ -156,6 +157,7 @@ class Caretaker:
     def _report_imported_settings(self, lab: Lab) -> None:
         """Report how the cluster differs from the settings that the user has imported."""
         spec = self.cluster.spec
+        user_data.register(self.settings())
         lab.internal.omissions.extend(omissions.list_all(spec))
         if spec.has_firewall or spec.reach:
             lab.fact("nodes and pods reach", reach.describe(spec.reach or ()))

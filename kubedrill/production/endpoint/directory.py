@@ -12,6 +12,7 @@ from kubedrill.production.endpoint.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.system.documents import reading
 from kubedrill.system.documents.limits import LOAD_BALANCER
 from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.masking import user_data
 from kubedrill.system.paths import expand_home
 
 DEFAULT = "default"
@@ -141,6 +142,7 @@ def _read_file(directory: Path, path: str) -> ConfigSource:
     if "\0" in text:
         raise InvalidSpec(f"{file} is no text in UTF-8", todo=["binaries cannot be used"])
     reading.require_unicode(text, str(file), comment_signs="#!")
+    user_data.register(text)
     return ConfigSource(path, text.removesuffix("\n") + "\n")
 
 

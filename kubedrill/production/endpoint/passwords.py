@@ -6,7 +6,7 @@ kubedrill never shows these files. But a program or a script may quote them in a
 import re
 from collections.abc import Iterable
 
-from kubedrill.system.masking import redaction, secret_values
+from kubedrill.system.masking import assignments, redaction, secret_values
 
 _HIDDEN = "***"
 # A shorter secret is hidden only as a whole word, since it may be part of an ordinary one.
@@ -14,14 +14,11 @@ _MIN_UNIQUE_LENGTH = 10
 # Patterns for the text that directly precedes a password.
 _PASSWORD_PREFIXES = (
     r"\bauth_pass[ \t]+",  # keepalived
-    r"\bauth[ \t]+[^\s:]+:",  # HAProxy: stats auth USER:PASSWORD
+    *assignments.PASSWORD_PREFIXES,
     r"\b(?:bearer|basic)\\?[ \t]+",  # an Authorization header
     r"(?:password|passwd|secret|token|api[-_]?key)\w{0,20}[\"']?(?:[ \t]*[=:][ \t]*|[ \t]+)",
     r"(?:\b|_)(?:pass|pwd|key)=",
-    r"\s(?:-u|--user)[ =]?[\"']?[^\s:]+:",  # curl -u USER:PASSWORD
-    r"\bsshpass[ \t]+-p[ \t]*",
     r"\s-p(?=\S{4})",  # mysql -pPASSWORD
-    r"\b(?:redis-cli\b.*?\s-a|snmp\w+\b.*?\s-c)[ \t]+",
     r"-(?:auth|key|signature)(?::\\?[ \t]*|[ \t]+)",  # a header such as X-Auth-Key
     r"://[^\s:/@]+:(?=[^\s@/]+@)",  # a URL with USER:PASSWORD@HOST
 )

@@ -17,7 +17,7 @@ from typing import Any
 
 from kubedrill.production.runbook.runbook import USUAL_GROUPS, list_usual_groups
 from kubedrill.system.errors import InvalidSpec
-from kubedrill.system.masking import masks
+from kubedrill.system.masking import masks, user_data
 
 # These variables replace the user's connection settings. They are set for each node, since host
 # variables take precedence over all group variables, and over ansible.cfg.
@@ -93,10 +93,12 @@ class UserInventory:
     within_limit: list[str] | None = None
 
 
-def _register_hosts(inventory: UserInventory) -> None:
+def _register(inventory: UserInventory) -> None:
+    user_data.register([group.variables for group in inventory.groups.values()])
     for name, host in inventory.hosts.items():
         addresses = [str(host.variables.get(key, "")) for key in _ADDRESS_VARIABLES]
         masks.register_hosts([name, *addresses])
+        user_data.register(host.variables)
 
 
 class InventoryMap:
@@ -112,7 +114,7 @@ class InventoryMap:
     def __init__(
         self, inventory: UserInventory, nodes: Sequence[InventoryNode], chosen: Mapping[str, str]
     ) -> None:
-        _register_hosts(inventory)
+        _register(inventory)
         self._inventory = inventory
         self._nodes = nodes
         # By the name of a group or a host: the nodes that `--group` gives it.

@@ -29,6 +29,7 @@ from kubedrill.production.runbook.offline_ansible import LoadedPlay, LoadedTask,
 from kubedrill.production.runbook.runbook import SEE_THE_GUIDE, Runbook
 from kubedrill.production.runbook.work import PlannedWork, Work
 from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.masking import user_data
 
 _ADD_ANSWER = "say what to type: --answer yes, or --answer '' for the key Enter"
 # A line of shell that is not indented, and waits for input: `read -p` or `select`.
@@ -80,6 +81,10 @@ def load(
     Args:
         checked_work: the kinds of work that the drill will check.
     """
+    # Variables may stand in any file: in group_vars, in a role, in a play or in a script.
+    for content in files.contents.values():
+        if b"\0" not in content:
+            user_data.register(content.decode(errors="replace"))
     text = files.contents[files.main].decode(errors="replace")
     if runbook.file.suffix == ".j2" or "\0" in text:
         raise InvalidSpec(f"{files.main} is a template or a binary", todo=[SEE_THE_GUIDE])

@@ -12,7 +12,7 @@ from kubedrill.production.runbook.cuts import cut
 from kubedrill.production.runbook.cuts.cut import Cut, EachCut
 from kubedrill.system import formats, paths
 from kubedrill.system.errors import InvalidSpec
-from kubedrill.system.masking import masks
+from kubedrill.system.masking import masks, user_data
 from kubedrill.system.paths import expand_home
 
 # The suggestion in errors that have no better one.
@@ -81,6 +81,7 @@ class Runbook:
         """Register the variables, the answer, and the values among the arguments for masking."""
         for name, value in self.variables.items():
             masks.register(value, name)
+        user_data.register([self.variables, self.arguments])
         masks.register(self.answer or "")
         for previous, word in itertools.pairwise(("", *self.arguments)):
             option = _OPTION.fullmatch(previous)

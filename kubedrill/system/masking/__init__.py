@@ -1,4 +1,5 @@
 """Mask secrets in all text that is shown or stored.
 
-`masks` hides the values that kubedrill holds, and `redaction` recognizes others by their pattern.
+`user_data` finds the secrets in what a user brings. `masks` hides these, and each password that
+`logins` knows by its form. `redaction` serves the settings of Kubernetes' own components.
 """

@@ -6,7 +6,9 @@ import json
 import os
 import re
 from collections.abc import Iterator
-from urllib.parse import quote, quote_plus, unquote, unquote_plus
+from urllib.parse import quote, quote_plus
+
+from kubedrill.system.masking import assignments, key_names
 
 # Shorter values, such as 'true' or a port, occur in too much other text.
 MIN_LENGTH = 6
@@ -25,10 +27,6 @@ _COMMON_WORDS = """
 """
 COMMON_WORDS = frozenset(_COMMON_WORDS.split())
 
-_SECRET_NAME = re.compile(
-    r"(pass(word|wd|phrase)?|pwd?|token|secret|key|auth(orization)?|cookie|credentials?)$",
-    re.IGNORECASE,
-)
 _WORD = r"[a-z]{1,14}|[A-Z]{1,14}|(?:[A-Z][a-z]{1,13}){1,3}(?:IP)?|k8s"
 _NUMBER = r"v?\d{1,5}(?:[a-zA-Z]i?|ms)?"
 _WORD_OR_NUMBER = re.compile(f"{_WORD}|{_NUMBER}|")
@@ -37,28 +35,30 @@ _MAX_NAME_LENGTH = 20
 _VERSION = re.compile(r"v?\d{1,4}(\.\d{1,4}){1,3}([-+~][a-z0-9.+-]{1,16})?")
 # {worker-1} or {{ inventory_hostname }}
 _PLACEHOLDER = re.compile(r"\{\{? ?[a-z_.-]+\d{0,2} ?\}?\}")
-# NAME=VALUE or NAME: VALUE, as in a connection string, a form, JSON or a file of settings.
-_PAIR = re.compile(
-    r"""(?<![\w.-])(?P<name>[\w.-]+)["']?[ \t]*[:=](?!//)[ \t]*"""
-    r"""(?:"(?P<quoted>(?:[^"\\]|\\.)*)"|'(?P<single>[^']*)'|(?P<bare>[^\s,;&?"'{}\[\]]+))"""
+# A bundle of authorities describes each certificate in comments before it.
+_PUBLIC_BLOCK = re.compile(
+    r"(?:^#.*\n){0,20}-----BEGIN (?:CERTIFICATE|CERTIFICATE REQUEST|PUBLIC KEY|X509 CRL)-----"
+    r"[^-]*-----END [A-Z0-9 ]+-----",
+    re.MULTILINE,
 )
 _SETTING_LINE = re.compile(r"""[-\s]*["']?[\w.-]+["']?\s*(?::(?:\s|$)|=(?!=*$))""")
-_URL_PASSWORD = re.compile(r"://[^/\s:@]*:([^/\s]+)@")
 _AUTHORIZATION = re.compile(r"(?P<scheme>Bearer|Basic|Token) +(?P<token>\S+)", re.IGNORECASE)
 # What libraries leave unescaped in URLs: Python, JavaScript, and Go in a login and in a path.
 _SAFE_IN_URLS = ("", "/", "!*'()", "$&+,;=", "$&+,/:;=@")
 _GO_JSON_ESCAPES = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})
+_NOT_ASCII = re.compile(r"[^\0-\x7f]")
 # The entities for " and ' in XML, in Python's html, and in Go and Jinja.
 _QUOTE_ENTITIES = (('"', "'"), ("&quot;", "'"), ("&quot;", "&#x27;"), ("&#34;", "&#39;"))
 
 
-def is_secret_name(name: str) -> bool:
-    return bool(_SECRET_NAME.search(name))
+def drop_certificates(text: str) -> str:
+    """Return a text without its certificates and public keys, which anybody may know."""
+    return _PUBLIC_BLOCK.sub("", text) if "-----BEGIN " in text else text
 
 
 def list_secrets(value: str, name: str) -> set[str]:
     """Return a value and those of its parts that a program may print alone, unless ordinary."""
-    parts = ((text.strip(), key) for text, key in _list_parts(value, name))
+    parts = ((text.strip(), key) for text, key in _list_parts(drop_certificates(value), name))
     return {text for text, key in parts if not _is_ordinary(text, key)}
 
 
@@ -69,18 +69,9 @@ def _list_parts(value: str, name: str) -> Iterator[tuple[str, str]]:
     for line in value.splitlines():
         if not _SETTING_LINE.match(line):
             yield line, name
-    for pair in _PAIR.finditer(value):
-        if pair["name"] in ("apiVersion", "kind"):  # of a manifest in a Secret
-            continue
-        text = pair["quoted"] or pair["single"] or pair["bare"] or ""
-        yield text, pair["name"]
-        yield unquote_plus(text), pair["name"]
-        if pair["quoted"]:
-            with contextlib.suppress(ValueError):
-                yield json.loads(f'"{text}"'), pair["name"]
-    for password in _URL_PASSWORD.findall(value):
-        yield password, "password"
-        yield unquote(password), "password"
+    for key, text in assignments.find(value):
+        if key not in ("apiVersion", "kind"):  # of a manifest in a Secret
+            yield text, key
     login = _AUTHORIZATION.fullmatch(value.strip())
     if login:
         yield login["token"], "token"
@@ -95,7 +86,7 @@ def _is_ordinary(text: str, name: str) -> bool:
     # Only a path with a slash: a password may happen to be the name of a file.
     if _PLACEHOLDER.fullmatch(text) or ("/" in text and os.path.exists(text)):  # noqa: PTH110
         return True
-    if is_secret_name(name):
+    if key_names.classify(name) == "secret" or name.lower().endswith("key"):
         return False
     return bool(_VERSION.fullmatch(text)) or all(map(_is_plain_name, re.split("[/.,:=]", text)))
 
@@ -107,24 +98,51 @@ def _is_plain_name(text: str) -> bool:
 
 
 def list_forms(secret: str) -> set[bytes]:
-    """Return a secret as it is, and as it looks in base64, URLs, JSON, HTML and commands."""
+    """Return a secret as it is, and as it looks in base64, URLs, JSON, YAML, HTML and commands."""
     raw = encode(secret)
     forms = {secret, *_list_base64_forms(raw)}
     if not (secret.isascii() and secret.isalnum()):
         forms.update(quote(raw, safe) for safe in _SAFE_IN_URLS)
         forms.add(quote_plus(raw))
-        for ensure_ascii in (True, False):
-            in_json = json.dumps(secret, ensure_ascii=ensure_ascii)[1:-1]
-            forms |= {in_json, in_json.translate(_GO_JSON_ESCAPES), in_json.replace("/", r"\/")}
-            forms.add(json.dumps(in_json)[1:-1])
+        # A trace of a shell is itself quoted when Ansible prints it.
+        for quoted in _list_quoted_forms(secret):
+            forms |= {quoted, *_list_json_forms(quoted)}
         in_xml = secret.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
         for double, single in _QUOTE_ENTITIES:
             forms.add(in_xml.replace('"', double).replace("'", single))
-        forms.add(repr(secret)[1:-1])
-        forms.add(secret.replace("'", "'\"'\"'"))  # shlex.quote
-        forms.add(re.sub(r"['\\]", r"\\\g<0>", secret))  # sudo's log
         forms.add(" ".join(secret.split()))
     return {encode(form) for form in forms if len(form) >= MIN_LENGTH}
+
+
+def _list_quoted_forms(secret: str) -> set[str]:
+    escaped = re.sub(r"['\\]", r"\\\g<0>", secret)  # sudo's log
+    return {
+        secret,
+        repr(secret)[1:-1],
+        escaped,
+        secret.replace("'", "'\"'\"'"),  # shlex.quote
+        secret.replace("'", "'\\''"),  # bash's set -x
+        _NOT_ASCII.sub(_escape_as_bash, escaped),  # the same in the locale C
+        secret.replace("'", "''"),  # YAML in single quotes, and SQL
+        _NOT_ASCII.sub(_escape_as_yaml, json.dumps(secret, ensure_ascii=False)[1:-1]),
+    }
+
+
+def _escape_as_bash(letter: re.Match[str]) -> str:
+    return "".join(f"\\{byte:03o}" for byte in encode(letter[0]))
+
+
+def _escape_as_yaml(letter: re.Match[str]) -> str:
+    escape = letter[0].encode("unicode_escape").decode()
+    return escape[:2] + escape[2:].upper()
+
+
+def _list_json_forms(text: str) -> Iterator[str]:
+    for in_json in {json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1]}:
+        yield in_json
+        yield in_json.translate(_GO_JSON_ESCAPES)
+        yield in_json.replace("/", r"\/")
+        yield json.dumps(in_json)[1:-1]
 
 
 def _list_base64_forms(raw: bytes) -> Iterator[str]:

@@ -35,6 +35,16 @@ stringData:
   S_RANDOM: {{ printf "%s{MARK}" (randAlpha 9) }}
   PUBLIC: postgres
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: settings}
+data:
+  DB_PASSWORD: map{MARK}
+  CACHE: redis://orders:url{MARK}@{HOST}:6379/0
+  app.ini: |
+    [mail]
+    password = ini{MARK}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: orders}
@@ -46,15 +56,28 @@ spec:
       containers:
       - name: orders
         image: kubedrill.local/hello:1
-        envFrom: [{secretRef: {name: chart}}, {secretRef: {name: file}}, {secretRef: {name: needs}}]
+        envFrom:
+        - secretRef: {name: chart}
+        - secretRef: {name: file}
+        - secretRef: {name: needs}
+        - configMapRef: {name: settings}
+        env:
+        - {name: ANY, value: {{ .Values.database.password }}}
+        - {name: DATABASE, value: "host=db user=orders password=dsn{MARK}"}
+        - {name: INI, valueFrom: {configMapKeyRef: {name: settings, key: app.ini}}}
+        args: [sh, --token, arg{MARK}]
         command:
         - sh
         - -c
         - |
-          for value in $S_SET $S_FILE $S_NEEDS $S_RANDOM {REQUEST}; do
+          cache=${CACHE%@*}; unseen=$(echo "{REVERSED}" | sed 's/./&\\n/g' | tac | tr -d '\\n')
+          echo "amqp://orders:$unseen@queue"
+          for value in $S_SET $S_FILE $S_NEEDS $S_RANDOM {REQUEST} \\
+            $DB_PASSWORD ${cache##*:} $ANY ${DATABASE##*=} ${INI##*= } $2; do
             echo "login:$value" | base64 -w0; echo " $value"
             echo "$value" | sed 's/+/%2B/; s,/,%2F,'
           done
+          echo "no cache at $CACHE"
           echo "cannot reach $PUBLIC with $S_SET $S_FILE $S_NEEDS $S_RANDOM {REQUEST}"; exit 1
 """
 RUNBOOK = """\
@@ -62,6 +85,8 @@ RUNBOOK = """\
   gather_facts: false
   tasks:
   - shell: systemd-cat echo {{ login }} {{ extra }} {{ literal }} $(echo -n {{ login }} | base64)
+  - shell: systemd-cat echo of the inventory {{ db_pass }} {{ api_token }} {{ mail_password }}
+  - shell: bash -xc 'true "$0"' {{ quoted_password | quote }} 2>&1 | systemd-cat
   - name: Patch {HOST}
     shell: echo {{ login }} {{ extra }} {{ literal }}; exit 1
 """
@@ -86,7 +111,9 @@ def crash(lab):
 
 def write_files(directory: Path, texts: dict[str, str]) -> None:
     for name, text in texts.items():
-        paths.write_atomically(directory / name, text.replace("{MARK}", MARK))
+        paths.write_atomically(
+            directory / name, text.replace("{MARK}", MARK).replace("{HOST}", HOST)
+        )
 
 
 def build_secret(name: str) -> str:
@@ -122,9 +149,12 @@ def find_files_with(text: str, directory: Path) -> list[str]:
 
 def test_a_rehearsal_that_crashes(tmp_path: Path) -> None:
     header, body, query = plant("header"), plant("body"), f"query{MARK}"
+    server = SERVER.replace("{REQUEST}", f"{header} {body} {query}")
+    server = server.replace("{REVERSED}", MARK[::-1])
     files = {
         "chart/Chart.yaml": "{apiVersion: v2, name: orders, version: 1.0.0}",
-        "chart/templates/all.yaml": SERVER.replace("{REQUEST}", f"{header} {body} {query}"),
+        "chart/templates/all.yaml": server,
+        "values.yaml": "database: {password: values{MARK}}",
         "file.json": build_secret("file"),
         "needs.json": build_secret("needs"),
     }
@@ -135,13 +165,17 @@ def test_a_rehearsal_that_crashes(tmp_path: Path) -> None:
         *("--chart=chart", f"--set=login={plant('set')}", "--filename=file.json"),
         *("--needs=needs.json", f"--header=X-Any: {header}", "--event=rollout", "--workers=2"),
         f'--service=POST default/orders:8080/?any={query} {{"any": "{body}"}}',
+        "--values=values.yaml",
         "--verbose",
     )
     reason = run_files.load(tmp_path / "results" / "out").reason
     assert f"cannot reach postgres with{' <secret>' * 7}" in reason, result.output[-3000:]
     assert "default/orders" in reason
     (log, *_) = (tmp_path / "results").rglob("default_orders-*/orders/*.log")
-    assert "<secret>" in log.read_text()
+    assert "amqp://orders:<secret>@queue" in log.read_text()
+    assert log.read_text().count(" <secret>\n") >= 13
+    assert "redis://orders:<secret>@<host>:6379/0" in reason
+    assert find_files_with(HOST, tmp_path / "results" / "out") == []
     assert find_files_with(MARK, tmp_path / "results") == []
 
 
@@ -154,8 +188,9 @@ def test_a_night_that_fails(tmp_path: Path) -> None:
         "report-output": "true",
     }
     files = {
-        "ops/patch.yml": RUNBOOK.replace("{HOST}", HOST),
-        "ops/hosts": f"[workers]\n{HOST}\n",
+        "ops/patch.yml": RUNBOOK,
+        "ops/hosts": "[workers]\n{HOST} db_pass=host{MARK}\n[all:vars]\napi_token=group{MARK}\n",
+        "ops/group_vars/all.yml": "mail_password: file{MARK}\nquoted_password: it's{MARK}\n",
         "scenarios/crash.py": DRILL,
         "drills.yaml": json.dumps(
             {"setting": ["controlPlanes=1"], "drills": {"patch": patch, "crash": None}}
@@ -168,6 +203,15 @@ def test_a_night_that_fails(tmp_path: Path) -> None:
     assert "ValueError: <secret>" in (night / "parts" / "all" / "part.json").read_text()
     journals = [file.read_text() for file in runs.rglob("journal.txt")]
     assert any("<secret> <secret> <secret> <secret>" in journal for journal in journals)
+    assert any("of the inventory <secret> <secret> <secret>" in journal for journal in journals)
+    assert any("+ true '<secret>'" in journal for journal in journals)
+    published = shell.run(
+        [sys.executable, "-m", "kubedrill", "report", "--publish"],
+        env={"XDG_STATE_HOME": str(runs)},
+    )
+    site = Path(published.stdout.splitlines()[-1]).parent
+    assert find_files_with("Patch <host>", site)
+    assert find_files_with(HOST, site) == []
     assert find_files_with(MARK, tmp_path / "results") == []
 
     (report,) = night.rglob("*-maintenance/report.json")

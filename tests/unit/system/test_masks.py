@@ -18,7 +18,7 @@ from kubedrill.apps.rehearsal import evidence
 from kubedrill.drill.probes.own_service import parse_url_flag
 from kubedrill.drill.results import nights, observed, run
 from kubedrill.system.masking import masks
-from kubedrill.system.masking.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import PRIVATE, SECRETS
 
 AWKWARD = "Zq7 \"ü'<&/\\+4821?"
 
@@ -151,14 +151,14 @@ def test_no_password_or_host_changes_a_fixed_value_of_a_stored_file(module: Modu
     for word in " ".join(values).split():
         masks.register(word, "password")
         masks.register_hosts([word])
-    assert not [value for value in values if HOSTS.in_text(SECRETS.in_text(value)) != value]
+    assert not [value for value in values if PRIVATE.in_text(SECRETS.in_text(value)) != value]
 
 
 def test_a_host_is_masked_only_as_a_whole_name() -> None:
     masks.register_hosts(["cp1.prod.example", "10.0.0.1", "db", "worker-1", "localhost"])
     text = "cp1.prod.example etcd-cp1 10.0.0.1:22 db; cp10 10.0.0.11 shop-db worker-1 localhost"
     masked = "<host> etcd-<host> <host>:22 <host>; cp10 10.0.0.11 shop-db worker-1 localhost"
-    assert (HOSTS.in_text(text), SECRETS.in_text(text)) == (masked, text)
+    assert (PRIVATE.in_text(text), SECRETS.in_text(text)) == (masked, text)
 
 
 def test_many_secrets_do_not_multiply_the_time_for_a_log() -> None:

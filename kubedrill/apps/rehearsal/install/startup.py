@@ -229,8 +229,9 @@ class Startup:
         items = self._lab.read(self._application.list_own)
         crashes = list(start_problems.find_crashes(items))
         pods = [crash.pod for crash in crashes] if crashes else self._list_unhealthy_pods()
-        text = "; ".join([text, *self._list_failed_probes(pods)])
-        text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
+        # A published report drops all that follows a probe's output, so the logs come first.
+        parts = [self._with_logs(text, pods), *self._list_failed_probes(pods)]
+        text = "; ".join([*parts, "to wait longer: --timeout"])
         is_own_fault = bool(crashes) or self._replaces_working_version
         return _StartAbandoned(text, is_own_fault=is_own_fault)
 
@@ -349,7 +350,12 @@ class Startup:
         uids = {pod["metadata"]["uid"] for pod in pods}
         pod_events = [event for event in events if event["involvedObject"].get("uid") in uids]
         newest = sorted(pod_events, key=objects.last_seen)[-1:]
-        return [self._quote(str(event.get("message")).splitlines()) for event in newest]
+        quoted_messages = []
+        for event in newest:
+            # Only the output is shortened. The kubelet's words before it tell whose it is.
+            failure, _, output = str(event.get("message")).partition(": ")
+            quoted_messages.append(f"{failure}: {self._quote(output.splitlines())}")
+        return quoted_messages
 
     def _with_logs(self, text: str, pods: _Items) -> str:
         """Return `text`, followed by the last log lines of up to three of the pods."""

@@ -14,6 +14,7 @@ from kubedrill.cluster.loading import cluster_flags
 from kubedrill.cluster.manifests.sources.files import SETTINGS_FILE
 from kubedrill.drill.run.measure import duration
 from kubedrill.system.errors import InvalidSpec
+from kubedrill.system.masking import user_data
 from kubedrill.system.paths import expand_home
 
 MAX_WORKERS = 30
@@ -157,7 +158,9 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
         values["reach"] = reach.normalize(values.get("reach", ()))
     except ValueError as error:
         raise InvalidSpec(f"reach: {error}") from None
-    return Settings(**values)
+    settings = Settings(**values)
+    user_data.register([settings.verify, *(client.command for client in settings.clients)])
+    return settings
 
 
 def name_key(field: str) -> str:

@@ -13,8 +13,7 @@ from kubedrill.apps.rehearsal.evidence import Evidence
 from kubedrill.apps.rehearsal.judge import table
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.drill.judge.words import notes
-from kubedrill.drill.report import cells, publish, writer
-from kubedrill.drill.report.summary import compose
+from kubedrill.drill.report import cells, junit, publish, writer
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Run, Sample, Step
 from kubedrill.drill.run import runner
@@ -30,8 +29,6 @@ FIXES_DIRECTORY = "fixes"
 _WITH_FIXES_DIRECTORY = "with-fixes"
 # The files that are copied to `--out`. Logs and commands are not, since CI may publish the copy.
 _PUBLISHED_PATTERNS = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
-# What such a copy advises in place of `compose.READ_THE_LOGS`.
-FIND_THE_LOGS = "read the timeline; the logs of nodes and pods stay in the directory of the run"
 
 
 @dataclass(frozen=True)
@@ -42,6 +39,7 @@ class RehearsalResult:
         old_version_crashed: whether the old version of `--from` has failed by its own fault.
         adaptations: the notes on how the manifests were changed to fit the cluster.
         original: the run's own directory, if `directory` is the copy in `--out`.
+        later_runs: by the name of its page beside this run's, each further run.
     """
 
     run: Run
@@ -51,6 +49,7 @@ class RehearsalResult:
     old_version_crashed: bool = False
     adaptations: frozenset[str] = frozenset()
     original: Path | None = None
+    later_runs: Mapping[str, RehearsalResult] = frozendict()
 
 
 @contextlib.contextmanager
@@ -97,9 +96,11 @@ def save_run(
 def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
     """Put the pages of later runs beside that of the first run, and name them in its notes."""
     remarks = []
+    later_runs = {}
     background = first.run.background
     for result in later:
         page = f"drill-{result.run.drill}.html"
+        later_runs[page] = result
         paths.copy_atomically(result.directory / "index.html", first.directory / page)
         pointer = f"its own report is beside this one: {page}"
         # This is not a drill, but the run of the ordinary events, which follows the run of a
@@ -111,7 +112,7 @@ def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) ->
         else:
             remarks.append(f"{result.run.drill}: {result.run.verdict}; {pointer}")
     run = replace(first.run, background=background)
-    joined = replace(first, run=notes.add_notes(run, remarks))
+    joined = replace(first, run=notes.add_notes(run, remarks), later_runs=later_runs)
     return write(joined) if later else joined
 
 
@@ -138,9 +139,9 @@ def finish_report(
     result = write(replace(result, run=run), pages)
     if out is None:
         return result
-    _publish(result.directory, out)
+    _publish(result, out)
     if fixed is not None:
-        _publish(fixed.directory, out / _WITH_FIXES_DIRECTORY)
+        _publish(fixed, out / _WITH_FIXES_DIRECTORY)
     return replace(result, directory=out, original=result.directory)
 
 
@@ -187,16 +188,16 @@ def write(result: RehearsalResult, pages: PageWriter = writer) -> RehearsalResul
     return result
 
 
-def _publish(source: Path, target: Path) -> None:
-    contents = {}
-    for pattern in _PUBLISHED_PATTERNS:
-        for file in source.glob(pattern):
-            content = file.read_bytes()
-            if file.suffix == ".html":
-                advice = compose.READ_THE_LOGS.advice.encode()
-                content = content.replace(advice, FIND_THE_LOGS.encode())
-                content = publish.drop_logs(publish.drop_link_to_previous(content))
-            contents[file.name] = content
+def _publish(result: RehearsalResult, target: Path) -> None:
+    source = result.directory
+    public_run = publish.Censor(source).in_data(result.run)
+    contents: dict[str, str | bytes] = {
+        run_files.FILE: run_files.render(public_run),
+        "junit.xml": junit.xml(public_run),
+        "summary.md": cells.markdown(public_run),
+    }
+    for page, shown in {"index.html": result, **result.later_runs}.items():
+        contents[page] = publish.render_page(shown.run, shown.samples, shown.directory)
     with paths.staging(target, contents):
         if (source / FIXES_DIRECTORY).exists():
             with paths.replacing(target / FIXES_DIRECTORY) as unfinished:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.apps.rehearsal.report import result_files
-from kubedrill.drill.report import cells
+from kubedrill.drill.report import cells, publish
 from kubedrill.drill.report.summary import compose, stored
 from kubedrill.drill.report.summary.model import NextStep
 from kubedrill.drill.results.run import Cell, Run
@@ -29,7 +29,7 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
     if (published / result_files.FIXES_DIRECTORY).exists():
         console.line(f"fixes, as a kustomize component: {published / result_files.FIXES_DIRECTORY}")
     if published != directory and summary.next_steps == (compose.READ_THE_LOGS,):
-        step = NextStep(f"{result_files.FIND_THE_LOGS}: {directory}")
+        step = NextStep(f"{publish.FIND_THE_LOGS}: {directory}")
         summary = replace(summary, next_steps=(step,))
     summary_screen.show_verdict(summary, published / "index.html", console)
 

@@ -11,10 +11,10 @@ from pathlib import Path
 from kubedrill.cluster.config import versions
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.system import shell
-from kubedrill.system.documents import parsing, yaml_errors
+from kubedrill.system.documents import parsing, reading, yaml_errors
 from kubedrill.system.documents.limits import MANIFESTS, Allowance, Malformed
 from kubedrill.system.errors import CommandFailed, InvalidSpec, MissingPrerequisite
-from kubedrill.system.masking import masks
+from kubedrill.system.masking import masks, user_data
 from kubedrill.system.paths import expand_home
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -77,6 +77,7 @@ class HelmChart:
                 text = text.strip("{}")
                 masks.register(text, name)
                 masks.register(re.sub(r"\\(.)", r"\1", text), name)
+                user_data.register({name: text})
 
 
 def is_chart(path: str) -> bool:
@@ -197,10 +198,22 @@ def list_arguments(chart: HelmChart) -> list[str]:
     _require_chart(chart)
     flags = []
     for name in chart.values:
+        _register_values(name)
         # Helm parses this flag as CSV, so the path is quoted in case it contains a comma.
         flags += ["--values", '"{}"'.format(_make_absolute(name).replace('"', '""'))]
     flags += [f"--set={setting}" for setting in chart.settings]
     return [*flags, "--", chart.release, _make_absolute(chart.path)]
+
+
+def _register_values(file: str) -> None:
+    """Register the secrets in a file of values, before Helm can quote one."""
+    text = reading.read_text(expand_home(file), MANIFESTS)
+    try:
+        documents = parsing.parse(text, Allowance(file, MANIFESTS))
+    except Malformed:  # Helm will name the mistake
+        user_data.register(text)
+    else:
+        user_data.register([document.value for document in documents])
 
 
 def add_chart_metadata(chart: HelmChart) -> HelmChart:

@@ -132,8 +132,6 @@ def mask_files(directory: Path) -> None:
 
 def mask_file(file: Path) -> None:
     """Take the secrets out of a log, or delete it if that fails."""
-    if not SECRETS.values:
-        return
     try:
         _rewrite_masked(file)
     except OSError, EOFError, zlib.error:

@@ -17,7 +17,7 @@ from kubedrill.drill.judge.verdict import (
     judge,
     void_doubted,
 )
-from kubedrill.drill.results import history, observed, run_files
+from kubedrill.drill.results import history, observed, private_hosts, run_files
 from kubedrill.drill.results.run import (
     DrillRecord,
     EndpointRecord,
@@ -152,6 +152,7 @@ def save(
         observed.save_log(caretaker.read_warnings(lab.now), directory)
     # More secrets are known by now.
     logs.mask_file(directory / COMMANDS_FILE)
+    private_hosts.save(directory)
     rejudge.save_load(lab.internal.host_load(), directory)
     observed.save(monitor.recorder.read_with_changes(), directory)
     # After an error, the drill is inconclusive. So no file may have a verdict unless all have.

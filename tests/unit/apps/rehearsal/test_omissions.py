@@ -1,6 +1,5 @@
 """What a rehearsal has not tested keeps it from passing, unless `--accept` names it."""
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -9,7 +8,6 @@ import yaml
 from scripted_cluster import COMPLETE, Item, ScriptedCluster, application
 
 from kubedrill.apps.rehearsal.plan.settings import load
-from kubedrill.apps.rehearsal.report import result_files
 from kubedrill.drill.judge.findings import controllers, omissions
 from kubedrill.drill.judge.findings.controllers import NoEvidence, Unmeasured
 from kubedrill.drill.judge.words import sentences
@@ -152,21 +150,3 @@ def test_only_an_event_that_takes_nodes_away_needs_a_cluster_without_data(
     assert cluster.rehearse(*WEB, name="lab", event=ROLLOUT).run.verdict == "passed"
     for event in ("drain", "node-failure", "zone-failure"):
         assert "would delete data" in cluster.rehearse(*WEB, name="lab", event=(event,)).run.reason
-
-
-def test_a_published_page_leads_nowhere_else(cluster: ScriptedCluster, tmp_path: Path) -> None:
-    class Pages:
-        def write(self, _run: Run, _samples: object, folder: Path) -> None:
-            link = '<a href="../earlier/index.html">'
-            (folder / "index.html").write_text(f"{link}{compose.READ_THE_LOGS.advice}")
-
-    prepare = cluster._prepare_site
-
-    def with_pages(*arguments: Any, **flags: Any) -> Any:
-        context = prepare(*arguments, **flags)
-        context.enter_result = replace(context.enter_result, pages=Pages())
-        return context
-
-    cluster._prepare_site = with_pages
-    cluster.rehearse(*WEB, event=ROLLOUT, out=tmp_path / "out")
-    assert (tmp_path / "out" / "index.html").read_text() == f"<a>{result_files.FIND_THE_LOGS}"

@@ -78,9 +78,9 @@ def test_the_published_page(monkeypatch: pytest.MonkeyPatch) -> None:
         replace(RUN, kubernetes="v1.37.2", cluster="1+2 vagrant iptables", verdict="<b>"),
     )
     drills.publish(Console())
-    runs = paths.state() / "runs"
-    assert 'href="combinations.html"' in (runs / "index.html").read_text()
-    page = (runs / "combinations.html").read_text()
+    site = paths.state() / "site"
+    assert 'href="combinations.html"' in (site / "index.html").read_text()
+    page = (site / "combinations.html").read_text()
     shown = re.findall(r'data-label="(\S+)".*>([-\d]+)</time> <span class="badge \w+">(.*?)<', page)
     assert shown == [("1.35", "2026-11-22", "failed"), ("1.37", "2026-11-20", "&lt;b&gt;")]
     total = sum(len(job.drills) for job in jobs())

@@ -32,7 +32,7 @@ from kubedrill.production.runbook import loading
 from kubedrill.production.runbook.runbook import Runbook
 from kubedrill.system import paths
 from kubedrill.system.errors import InvalidSpec
-from kubedrill.system.masking.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import PRIVATE, SECRETS
 from kubedrill.system.terminal.command_line import CommandLine
 from kubedrill.system.terminal.console import Console
 
@@ -269,7 +269,7 @@ class TestSecrets:
             texts = {"twin.yaml": twin_directory.render(twin), "kubeadm.yaml": kubeadm}
             twin_directory.write(write("").with_name(source), texts)
         plan("drills: {a: {drill: hello, config: eu1}, staging: {drill: hello, config: staging}}")
-        assert HOSTS.in_text("like eu1, like staging") == "like <host>, like staging"
+        assert PRIVATE.in_text("like eu1, like staging") == "like <host>, like staging"
 
     def test_an_error_does_not_quote_one(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setenv("TOKEN", "hunter2-x")

@@ -157,8 +157,6 @@ def test_a_published_run_has_logs_only_if_asked(tmp_path: Path, publishes_all: b
     published = "".join(file.read_text() for file in files)
     assert ("PRIVATE" in published) == publishes_all
     assert "worker-1 became NotReady" in published
-    publish.share(source)
-    assert "PRIVATE" not in (source / "index.html").read_text()
 
 
 def list_decisive(outage: Window, *changes: StateChange) -> list[tuple[float, str]]:

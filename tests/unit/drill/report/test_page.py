@@ -19,7 +19,6 @@ from kubedrill.drill.report import formatting, writer
 from kubedrill.drill.report import page as report_page
 from kubedrill.drill.report.index import write_index
 from kubedrill.drill.report.page import render
-from kubedrill.drill.report.publish import share
 from kubedrill.drill.report.summary.stored import RunContext
 from kubedrill.drill.report.timeline import timeline
 from kubedrill.drill.results import run_files
@@ -344,24 +343,6 @@ def test_four_minutes_of_ten_lanes_add_little_to_the_page() -> None:
         run, {lane.name: [replace(sample, outcome="ok") for sample in flapping] for lane in lanes}
     )
     assert len(json.dumps(calm.figure)) < 40_000
-
-
-def test_pages_for_a_web_server_share_what_draws(tmp_path: Path) -> None:
-    folders = [
-        tmp_path / "1.37-docker" / "20261126-021700-hello",
-        tmp_path / "20261126-021800-drain",
-    ]
-    for folder in folders:
-        writer.write(*report_demo.failover(), folder)
-    whole = (folders[0] / "index.html").stat().st_size
-    assert share(tmp_path) == 2
-    assert share(tmp_path) == 0, "twice is harmless"
-    library = (tmp_path / "plotly.min.js").stat().st_size
-    for folder, up in zip(folders, ("../../", "../"), strict=True):
-        text = (folder / "index.html").read_text()
-        assert f'<script src="{up}plotly.min.js"></script>' in text
-        assert re.search(r"script-src 'self' (&#39;|')sha256-", text)
-        assert len(text) < whole - 0.9 * library
 
 
 def test_write_puts_the_page_and_junit_beside_the_data(tmp_path: Path) -> None:

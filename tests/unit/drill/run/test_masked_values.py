@@ -8,14 +8,16 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 import report_demo
 
 from kubedrill.apps.rehearsal.install import refusals
+from kubedrill.apps.rehearsal.plan import settings
 from kubedrill.cluster.manifests import objects
 from kubedrill.cluster.manifests.sources.files import ManifestFile
-from kubedrill.cluster.manifests.sources.rendering import HelmChart
+from kubedrill.cluster.manifests.sources.rendering import HelmChart, list_arguments
 from kubedrill.cluster.operate.health import logs
 from kubedrill.drill.probes.base import shorten_body
 from kubedrill.drill.probes.own_service import parse_service_flag, parse_url_flag
@@ -23,7 +25,8 @@ from kubedrill.drill.report import writer
 from kubedrill.drill.results import run_files
 from kubedrill.drill.run import rejudge
 from kubedrill.production.runbook import runbook
-from kubedrill.system import python, shell
+from kubedrill.production.runbook.inventory import InventoryMap, UserGroup, UserHost, UserInventory
+from kubedrill.system import paths, python, shell
 from kubedrill.system.errors import KubedrillError
 from kubedrill.system.masking import masks
 from kubedrill.system.masking.masks import SECRETS
@@ -32,11 +35,23 @@ from kubedrill.system.terminal import console
 MARK = "Zq7-made-up-4821"
 ENCODED = base64.b64encode(MARK.encode()).decode()
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: login}\n"
+CONFIG_MAP = SECRET.replace("Secret", "ConfigMap")
+URL = f"postgres://shop:{MARK}@db/shop"
 POD = "apiVersion: v1\nkind: Pod\nmetadata: {name: shop}\nspec: {containers: [%s]}\n"
 
 
 def read_manifest(text: str) -> None:
     objects.objects([ManifestFile("app.yaml", text)])
+
+
+def read_values(text: str) -> None:
+    chart = paths.state() / "chart"
+    paths.write_directory(chart, {"Chart.yaml": "", "mine.yaml": text})
+    list_arguments(HelmChart(str(chart), values=[str(chart / "mine.yaml")]))
+
+
+def read_inventory(**parts: Any) -> None:
+    InventoryMap(UserInventory(**parts), [], {})
 
 
 def read_runbook(file: str, arguments: str = "", variable: str = "a=b", answer: str = "y") -> None:
@@ -48,6 +63,16 @@ WAYS_IN: dict[str, Callable[[], object]] = {
     "data": partial(read_manifest, f"{SECRET}data: {{any: {ENCODED}}}"),
     "data, not encoded": partial(read_manifest, f"{SECRET}data: {{any: {MARK}}}"),
     "env": partial(read_manifest, POD % f"{{env: [{{name: DB_PASS, value: {MARK}}}]}}"),
+    "a ConfigMap": partial(read_manifest, f"{CONFIG_MAP}data: {{DB_PASSWORD: {MARK}}}"),
+    "a URL in a ConfigMap": partial(read_manifest, f"{CONFIG_MAP}data: {{any: '{URL}'}}"),
+    "a URL in env": partial(read_manifest, POD % f"{{env: [{{name: ANY, value: '{URL}'}}]}}"),
+    "a container's argument": partial(read_manifest, POD % f"{{args: [--password, {MARK}]}}"),
+    "a file in a Secret": partial(read_manifest, f"{SECRET}stringData: {{a: requirepass {MARK}}}"),
+    "--values": partial(read_values, f"db: {{password: {MARK}}}"),
+    "--values, not YAML": partial(read_values, f"db:\n  password: {MARK}\n a: ["),
+    "a host's variable": partial(read_inventory, hosts={"a": UserHost([], {"any": URL})}),
+    "a group's variable": partial(read_inventory, groups={"a": UserGroup({"db_pass": MARK})}),
+    "--verify": partial(settings.load, "", {"filename": ["a"], "verify": f"psql {URL}"}),
     "--set": partial(HelmChart, "chart", settings=[f"replicas=2,db.login={MARK}"]),
     "--set, a list": partial(HelmChart, "chart", settings=[f"logins={{first,{MARK}}}"]),
     "--variable": partial(read_runbook, "a.sh", variable=f"any={MARK}"),
