@@ -60,8 +60,8 @@ class World:
             return Result(1, "", "it broke")
         if running := node.command_line(call):
             return running
-        if "change normal" in call.line:
-            self.majority = True
+        if call.argv[0] == "flock":
+            self.majority |= "stop_etcd" in call.line
             return OK
         if not self.majority and ("etcdctl" in call.line or call.argv[0] == "kubectl"):
             self.clock.skip(30)

@@ -43,6 +43,7 @@ def test_a_lost_second_control_plane_can_go(
     )
     first = left.node("control-plane-1")
     assert len(etcdctl(first, "member list").splitlines()) == 1
+    assert first.run(["ls", "/var/lib/etcd"]).stdout.split() == ["member"]
     assert (
         "--force-new-cluster"
         not in first.run(["cat", "/etc/kubernetes/manifests/etcd.yaml"]).stdout

@@ -15,7 +15,7 @@ from kubedrill.cluster.kube.components.static_manifest import Manifest, Settings
 from kubedrill.cluster.kube.network import etcd_peer
 from kubedrill.cluster.nodes import text_files
 from kubedrill.cluster.nodes.base import ClusterNodes, Node
-from kubedrill.system.errors import ClusterHint, NotFound
+from kubedrill.system.errors import ClusterHint, KubedrillError, NotFound
 from kubedrill.system.wait import CheckResult, Clock, until
 
 # Seconds within which an etcd that has just started must have a leader again.
@@ -77,6 +77,67 @@ ASK_PEER = tuple(
 )
 # Seconds for the kubelet to restart etcd; a limit, not an expectation.
 _RESTART_SECONDS = 120
+# Prefix of etcd's manifests outside the kubelet's directory: .normal, .forced and .aside.
+_STAGED = "/etc/kubernetes/kubedrill-etcd"
+_LOCK = ("flock", "/etc/kubernetes/")
+# The copy is beside `member`, on the same file system, so that a renaming restores it.
+_COPY = "member.before-force"
+# What the exit statuses of _FORCE_SCRIPT mean.
+_FORCE_FAILURES = {
+    10: "its data could not be copied, so nothing was changed",
+    11: f"it did not start with {_FORCE_FLAG}, so its data is restored from a copy",
+}
+# A directory named _COPY is always complete, and is never overwritten: if an earlier run has left
+# it, `member` may be damaged.
+_FORCE_SCRIPT = f"""manifest=$1 staged=$2 member=$3/member copy=$3/{_COPY} limit=$4
+stop_etcd() {{
+    systemctl stop kubelet || return
+    for i in $(crictl ps --quiet --name '^etcd$'); do crictl stop --timeout 2 $i >/dev/null; done
+    # Without its etcd, the API server hangs, and the kubelet would wait for its response.
+    {END_API_SERVER} >/dev/null
+    ! pgrep -x etcd >/dev/null
+}}
+# The manifest is aside meanwhile: after a power cut, etcd must not start without data.
+restore() {{
+    [ ! -e "$manifest" ] || {{ mv "$manifest" "$staged.aside" && sync "${{manifest%/*}}"; }} || return
+    [ ! -d "$copy" ] || {{ rm -rf "$member" && mv "$copy" "$member" && sync -f "$member"; }} || return
+    cp "$staged.normal" "$staged.aside" && sync "$staged.aside" && mv "$staged.aside" "$manifest"
+}}
+finish() {{
+    trap '' INT TERM
+    if stop_etcd; then
+        restore || status=1
+    elif [ -d "$copy" ]; then
+        status=1
+    else
+        mv "$staged.normal" "$manifest"
+    fi
+    rm -rf "$copy.partial" "$staged.normal" "$staged.forced"
+    systemctl start kubelet
+    [ $status = 0 ] || echo "$output"
+    exit $status
+}}
+status=10 output=
+trap '' HUP PIPE
+trap exit INT TERM
+trap finish EXIT
+stop_etcd || exit
+[ -e "$manifest" ] || restore || exit
+if [ ! -d "$copy" ]; then
+    rm -rf "$copy.partial"
+    cp -a "$member" "$copy.partial" && sync -f "$member" && mv "$copy.partial" "$copy" || exit
+fi
+status=11
+sync -f "$copy" && mv "$staged.forced" "$manifest" && systemctl start kubelet || exit
+health='until {ETCDCTL} endpoint health --command-timeout=3s; do sleep 1; done'
+if ! timeout $limit sh -c "$health" >/dev/null 2>&1; then
+    # The kubelet deletes this log with the pod.
+    log=$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log 2>/dev/null | head -n 1)
+    output=$(grep -sE -m 1 'panic|fatal' "$log" | cut -c -500)
+    exit
+fi
+rm -rf "$copy.partial" && mv "$copy" "$copy.partial" && status=0 && sync -f "$member"
+"""  # noqa: E501
 
 
 @dataclass(frozen=True)
@@ -201,36 +262,40 @@ def wait_until_serving(node: Node, within: float, clock: Clock = time) -> None:
 def form_new_cluster(node: Node, patience: float = 1.0) -> None:
     """Turn the last member of etcd into a new cluster, after the quorum is lost for good.
 
-    The member keeps all its data. etcd is started once with --force-new-cluster and once more
-    without it, and then the node's API server is restarted. A single script on the node does all
-    this, so the flag is removed even if kubedrill is killed. If the node loses power halfway, call
-    this function again to remove the flag.
+    etcd is started once with --force-new-cluster and once more without it, and the node's API
+    server is restarted. The forced start rewrites the member's log, and can ruin a member that has
+    crashed before. So the data is copied first, and restored if that start fails.
+
+    A single script on the node does all this, and runs to its end even if kubedrill is killed. If
+    the node loses power halfway, call this function again.
 
     Writes from the last tenth of a second before the failure may be lost: another member may have
     acknowledged them before this member learned that they were committed.
+
+    Raises:
+        KubedrillError: the data could not be copied, or the forced start failed.
     """
     limit = round(_RESTART_SECONDS * patience)
-    manifest = static_manifest.read(node, "etcd")
+    script_limit = 2 * limit + 60
+    # The script of an interrupted call may still be running.
+    node.run([*_LOCK, "true"], show=False, timeout=script_limit)
+    manifest = static_manifest.read(node, "etcd", moved_to=f"{_STAGED}.aside")
+    data = DataDirectory.of(manifest)
     normal_manifest = manifest.with_flags([], without=[_FORCE_FLAG_NAME])
-    # Prefix of two staged manifests. In the script, `change forced` and `change normal` each move
-    # one of them into place and restart etcd, unless the manifest is the same already.
-    staged_prefix = "/etc/kubernetes/kubedrill-etcd"
-    text_files.write(node, f"{staged_prefix}.normal", normal_manifest.text)
-    text_files.write(
-        node, f"{staged_prefix}.forced", normal_manifest.with_flags([_FORCE_FLAG]).text
+    text_files.write(node, f"{_STAGED}.normal", normal_manifest.text)
+    text_files.write(node, f"{_STAGED}.forced", normal_manifest.with_flags([_FORCE_FLAG]).text)
+    arguments = [static_manifest.path_of("etcd"), _STAGED, data.on_node, str(limit)]
+    result = node.run(
+        [*_LOCK, "sh", "-c", _FORCE_SCRIPT, "sh", *arguments], check=False, timeout=script_limit
     )
-    script = f"""change() {{
-    cmp -s {staged_prefix}.$1 {normal_manifest.path} && rm {staged_prefix}.$1 && return
-    mv {staged_prefix}.$1 {normal_manifest.path} || exit 1
-    for i in $(crictl ps --quiet --name '^etcd$'); do crictl stop --timeout 2 $i; done
-}}
-change forced
-timeout {limit} sh -c 'until {ETCDCTL} endpoint health --command-timeout=3s; do sleep 1; done' 2>&1 | tail -n 3
-change normal
-# The API server ended again and again, or hangs: the kubelet that runs now might wait for minutes with the next start.
-{END_API_SERVER}
-systemctl restart kubelet"""  # noqa: E501
-    node.run(["sh", "-c", script], timeout=limit + 30)
+    if result.status != 0:
+        unknown_state = f"if {data.on_node}/{_COPY} exists there, it has the data from before"
+        raise KubedrillError(
+            f"etcd on {node.name} could not form a new cluster: "
+            f"{_FORCE_FAILURES.get(result.status, unknown_state)}",
+            evidence=result.output.strip().splitlines()[-5:],
+            todo=["if the other member still has its disk, start its node; else try again"],
+        )
     wait_until_serving(node, limit)
 
 

@@ -11,7 +11,27 @@ from lab_world import Clock
 
 from kubedrill.cluster.kube.components import etcd
 from kubedrill.cluster.nodes import base
-from kubedrill.system.errors import TimedOut
+from kubedrill.system.errors import KubedrillError, TimedOut
+
+MANIFEST = "kubernetes/manifests/etcd.yaml"
+UNTOUCHED = {"etcd/member/db": "old", MANIFEST: ALONE}
+
+
+def list_files(node: Node) -> dict[str, str]:
+    """Return the text of each file in etcd's and Kubernetes' directories."""
+    files = [*node.root.glob("etcd/**/*"), *node.root.glob("kubernetes/**/*")]
+    return {str(file.relative_to(node.root)): file.read_text() for file in files if file.is_file()}
+
+
+def ruin_forced_start(node: Node, then: str = "") -> None:
+    """Let etcd damage its data when it starts with the flag, and never become healthy."""
+    damage = f"echo damaged >{node.root}/etcd/member/db; {then}"
+    node.put(
+        "bin/systemctl",
+        f'#!/bin/sh\necho "$@" >>{node.root}/systemctl\n'
+        f'if [ "$1" = start ] && grep -q force-new {node.root}/{MANIFEST}; then {damage}\nfi\n',
+    )
+    node.put("bin/crictl", '#!/bin/sh\n[ "$1" = ps ]\n')
 
 
 @pytest.fixture
@@ -61,7 +81,8 @@ class TestNewCluster:
             etcd.wait_until_serving(left, 0.1)
         etcd.form_new_cluster(left)
         assert node.text("healthy") == "forced\n"
-        assert node.text("systemctl") == "restart kubelet\n"
+        assert node.text("systemctl").endswith("start kubelet\n")
+        assert list_files(node) == UNTOUCHED
         assert node.text("kubernetes/manifests/etcd.yaml") == ALONE
         assert node.text("etcd/member/db") == "old"
 
@@ -81,8 +102,41 @@ class TestNewCluster:
             etcd.wait_until_serving(left, 0.1)
 
     @pytest.mark.thorough
-    def test_one_that_does_not_start_keeps_no_flag(self, node: Node, left: base.Node) -> None:
-        node.put("bin/crictl", "#!/bin/sh\nexit 1\n")
-        with pytest.raises(TimedOut):
+    def test_a_failed_start_restores_the_data(self, node: Node, left: base.Node) -> None:
+        ruin_forced_start(node)
+        with pytest.raises(KubedrillError, match="its data is restored"):
             etcd.form_new_cluster(left, patience=0.01)
-        assert node.text("kubernetes/manifests/etcd.yaml") == ALONE
+        assert list_files(node) == UNTOUCHED
+        assert node.text("systemctl").endswith("start kubelet\n")
+
+    @pytest.mark.parametrize("signal", ["INT", "TERM"])
+    def test_a_signal_restores_the_data(self, node: Node, left: base.Node, signal: str) -> None:
+        ruin_forced_start(node, then=f"kill -{signal} $PPID")
+        with pytest.raises(KubedrillError, match="its data is restored"):
+            etcd.form_new_cluster(left, patience=0.01)
+        assert list_files(node) == UNTOUCHED
+
+    def test_a_second_try_keeps_the_first_copy(self, node: Node, left: base.Node) -> None:
+        ruin_forced_start(node, then="kill -KILL $PPID")
+        for _ in range(2):
+            with pytest.raises(KubedrillError, match=r"member\.before-force"):
+                etcd.form_new_cluster(left)
+            assert node.text("etcd/member/db") == "damaged\n"
+        ruin_forced_start(node, then="exit 1")
+        with pytest.raises(KubedrillError, match="its data is restored"):
+            etcd.form_new_cluster(left)
+        assert list_files(node) == UNTOUCHED
+
+    def test_an_interrupted_restore_is_finished(self, node: Node, left: base.Node) -> None:
+        (node.root / MANIFEST).rename(node.root / "kubernetes/kubedrill-etcd.aside")
+        (node.root / "etcd/member").rename(node.root / "etcd/member.before-force")
+        etcd.form_new_cluster(left)
+        assert list_files(node) == UNTOUCHED
+
+    def test_without_a_copy_nothing_is_forced(self, node: Node, left: base.Node) -> None:
+        full_disk = '[ "$1" = -a ] || exec /bin/cp "$@"; /bin/cp "$@"; echo No space >&2; exit 1'
+        node.put("bin/cp", f"#!/bin/sh\n{full_disk}\n").chmod(0o755)
+        with pytest.raises(KubedrillError, match=r"(?s)could not be copied.*No space"):
+            etcd.form_new_cluster(left)
+        assert node.text("healthy") == "-"
+        assert list_files(node) == UNTOUCHED

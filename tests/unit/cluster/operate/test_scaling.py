@@ -229,7 +229,7 @@ class TestControlPlanes:
         world.majority = False
         left = world.remove("control-plane-2")
         steps = [
-            "change normal",
+            "stop_etcd",
             "6443/readyz",
             "upload-config",
             "member remove",
