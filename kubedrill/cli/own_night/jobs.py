@@ -18,7 +18,7 @@ from kubedrill.cli.task import CommandTask
 from kubedrill.cluster.config import versions
 from kubedrill.drill.nightly import config, drill_file
 from kubedrill.drill.nightly.config import Table
-from kubedrill.drill.nightly.drill_file import FileEntry
+from kubedrill.drill.nightly.drill_file import MAX_COMBINATIONS, DrillFile, FileEntry, FileProblem
 from kubedrill.drill.nightly.plan import Job, MatrixPlan, Skipped, estimate_own_job_minutes
 from kubedrill.drill.run import discovery
 from kubedrill.production.runbook.cuts import cut
@@ -43,7 +43,7 @@ def build_plan(
         shard: with `job`, the flags that choose the jobs whose inputs are checked, too.
     """
     file = drill_file.read(path, flags.list_flags(scenario), os.environ)
-    file = replace(file, entries=tuple(itertools.chain(*map(_divide_cuts, file.entries))))
+    file = _divide_entries(file)
     # The checks run in the file's directory, as the drills will. So every relative path begins
     # there, whichever flag, setting or runbook has it.
     with contextlib.chdir(file.directory):
@@ -79,6 +79,24 @@ def preview_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixP
     """Like `build_plan`, but the checks build nothing, and warn on standard error."""
     with dry_run.enabled(), contextlib.redirect_stdout(sys.stderr):
         return build_plan(console, path, scenario)
+
+
+def _divide_entries(file: DrillFile) -> DrillFile:
+    """Return a file with the parts of each `interrupt: each/N`. Raise if they are too many."""
+    entries: list[FileEntry] = []
+    count = 0
+    for entry in file.entries:
+        parts = _divide_cuts(entry)
+        entries += parts
+        count += len(parts) * entry.count_variants()
+        if count > MAX_COMBINATIONS:
+            problem = (
+                f"with {entry.name}, the file has more than {MAX_COMBINATIONS} combinations, "
+                "since each/N counts N times"
+            )
+            advice = "lower N, limit drills to some values with `only`, or divide the file"
+            file.require_no_problems([FileProblem(entry.line, problem, todo=(advice,))])
+    return replace(file, entries=tuple(entries))
 
 
 def _divide_cuts(entry: FileEntry) -> list[FileEntry]:

@@ -83,6 +83,9 @@ class FileEntry:
     values: tuple[FlagValue, ...]
     axes: Mapping[str, tuple[str, ...]]
 
+    def count_variants(self) -> int:
+        return math.prod(map(len, self.axes.values()))
+
     def list_variants(self) -> list[dict[str, str]]:
         """Return each combination of the axes' values. Without axes, there is one empty variant."""
         combinations = itertools.product(*self.axes.values())
@@ -213,7 +216,7 @@ class _FileReader:
         for name, body in self._read_mapping((DRILLS,), content.get(DRILLS), example):
             entry = self._read_entry(name, body, shared, axes)
             entries.append(entry)
-            count += math.prod(map(len, entry.axes.values()))
+            count += entry.count_variants()
             if max(count, len(entries)) > MAX_COMBINATIONS:
                 problem = f"with {name}, the file has more than {MAX_COMBINATIONS} combinations"
                 advice = "limit drills to some values with `only`, or divide the file"

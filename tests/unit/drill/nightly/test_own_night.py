@@ -363,6 +363,12 @@ class TestMistakes:
         axes = {f"extraArgs.etcd.flag-{number}": values for number in range(9)}
         assert "more than 256 combinations" in refuse(f"axes: {axes}\ndrills: {{drain: }}")
 
+    @pytest.mark.parametrize(("count", "parts"), [(256, 50), (129, 2)])
+    def test_each_part_of_a_runbook_counts_as_a_job(self, count: int, parts: int) -> None:
+        axes = f"axes: {{rebootSeconds: {list(range(count))}}}"
+        refusal = refuse(f"{axes}\ndrills: {{cuts: {{drill: drain, interrupt: each/{parts}}}}}")
+        assert "line 2: with cuts, the file has more than 256 combinations" in refusal
+
     @pytest.mark.parametrize("arguments", ["--run --night 1", "--run --plan x", "--run --schema"])
     def test_flags_of_the_own_matrix_are_refused(self, arguments: str) -> None:
         assert run("drills: {drain: }", arguments) == 2
