@@ -105,7 +105,7 @@ def load(file: Path) -> Bench:
     """Read the figures that `save` wrote."""
     try:
         content = formats.read_json(file)
-        if content["schema"] != SCHEMA:
+        if formats.parse_number(content["schema"], "it") != SCHEMA:
             raise ValueError(
                 f"schema {content['schema']}, not {SCHEMA}: "
                 "another version of kubedrill wrote the file"

@@ -1,6 +1,7 @@
 """Read stored data within limits, and tell its format. Data without a number has format 1."""
 
 import json
+import re
 from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
@@ -25,14 +26,29 @@ class NewerFormat(KubedrillError, ValueError):
     """Stored data in a format that only a newer kubedrill can read."""
 
 
+class InvalidFormat(KubedrillError, ValueError):
+    """Stored data with a format that no kubedrill writes."""
+
+
+def parse_number(written: object, what: str) -> int:
+    """Return the number of a format. It may be text, as in Docker's labels.
+
+    Raises:
+        InvalidFormat: it is no whole number from 1 on.
+    """
+    if not re.fullmatch(r"[1-9][0-9]{0,8}", str(written)):
+        raise InvalidFormat(f"{what} is damaged: its format is no whole number from 1 on")
+    return int(str(written))
+
+
 def pop_number(stored: dict[str, Any], what: str, *, newest: int = 1) -> int:
     """Remove the number of the format from parsed data, and return it.
 
     Raises:
         NewerFormat: the number is above `newest`.
-        ValueError: it is no whole number.
+        InvalidFormat: it is no whole number from 1 on.
     """
-    number = int(str(stored.pop(KEY, 1)))
+    number = parse_number(stored.pop(KEY, 1), what)
     if number > newest:
         raise NewerFormat(
             f"a newer kubedrill wrote {what}: "
@@ -53,6 +69,8 @@ def read_json(file: Path) -> Any:
             document = stream.read(MAX_DOCUMENT_BYTES + 1)
         if len(document) > MAX_DOCUMENT_BYTES:
             raise ValueError(_describe_excess(MAX_DOCUMENT_BYTES))
+        if not document.strip():
+            raise ValueError("it is empty")
         return parse_json(document.decode("utf-8-sig"))
     except MemoryError:
         raise ValueError(f"{file} does not fit into memory") from None

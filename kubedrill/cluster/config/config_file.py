@@ -128,6 +128,13 @@ class ConfigFile:
             line, node = child
         return line
 
+    def is_blank(self, path: Sequence[object]) -> bool:
+        """Return whether a key has nothing at all after its colon, not even null or quotes."""
+        node = self._root
+        for key in path:
+            _, node = self._index_children(node).get((key,), (0, None))
+        return isinstance(node, yaml.ScalarNode) and not node.value and not node.style
+
     def _index_children(self, node: yaml.Node | None) -> dict[object, tuple[int, yaml.Node]]:
         """Return the line and the node of each child, under `(key,)` and the normalized key."""
         if node not in self._children:

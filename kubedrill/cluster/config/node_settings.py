@@ -181,7 +181,7 @@ class Frozen(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _without_empty_keys(cls, given: Any) -> Any:
-        """Treat a YAML key without a value as if it were missing."""
+        """Treat null as missing, as stored data needs. `empty_values` checks users' files."""
         if isinstance(given, Mapping):
             return {key: value for key, value in given.items() if value is not None}
         return {} if given is None else given

@@ -177,6 +177,6 @@ class _OtherSchema(Exception):
 
 def _load_part(file: Path) -> NightPart:
     content = formats.read_json(file)
-    if isinstance(content, dict) and content.get("schema") != SCHEMA:
+    if isinstance(content, dict) and formats.parse_number(content.get("schema"), RECORD) != SCHEMA:
         raise _OtherSchema
     return formats.find_adapter(NightPart).validate_python(content)

@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import Callable
 
-from kubedrill.cluster.config import file_kinds
+from kubedrill.cluster.config import empty_values, file_kinds
 from kubedrill.cluster.config.config_file import ConfigFile
 from kubedrill.system.errors import InvalidSpec
 
@@ -50,13 +50,14 @@ def _read_variable(variable: re.Match[str]) -> str:
 
 
 def translate_file(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
-    """Return the file's content in kubedrill's keys. A kubedrill file is returned unchanged.
+    """Return the file's content in kubedrill's keys. A kubedrill file is only checked.
 
     Args:
         say: shows a message to the user, such as a setting that has no counterpart.
     """
     tool = _detect_tool(file)
     if not tool:
+        empty_values.require_values(file)
         return file
     # The translations are imported late, since most files need none.
     from kubedrill.cluster.config.foreign import k3d, kind, kubeadm, minikube

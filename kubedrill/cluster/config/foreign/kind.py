@@ -111,6 +111,7 @@ def _translate_networking(translation: Translation, part: Part) -> None:
     has_own_plugin = part.take_text("disableDefaultCNI").lower() == "true"
     # iptables is the default anyway. Only another network plugin can do without kube-proxy.
     proxy_modes = ("nftables", "none") if has_own_plugin else ("nftables",)
+    part.require_value("kubeProxyMode")
     if str(part.remaining.get("kubeProxyMode", "")).lower() in proxy_modes:
         translation.put(("proxyMode",), part.take("kubeProxyMode"), (*part.path, "kubeProxyMode"))
     if has_own_plugin:

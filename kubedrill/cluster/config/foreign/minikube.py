@@ -55,6 +55,7 @@ _MINIKUBE_DEFAULTS = {
 def translate(translation: Translation) -> None:
     top = translation.top
     config = top.take_part("KubernetesConfig")
+    top.require_value("Name")
     name_key = "Name" if "Name" in top.remaining else "profile"
     name = top.take_text(name_key)
     if name:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from kubedrill.cluster.config import node_paths
+from kubedrill.cluster.config import empty_values, node_paths
 from kubedrill.cluster.config.config_file import ConfigFile
 from kubedrill.cluster.config.node_settings import CONTROL_PLANE_TAINT, MINIMUM_SIZES
 from kubedrill.cluster.config.value_types import as_arguments, as_cores, as_mebibytes, as_text
@@ -53,7 +53,18 @@ class Part:
 
     def take_text(self, key: str, default: str = "") -> str:
         """Take a value as text."""
+        self.require_value(key)
         return str(as_text(self.take(key, default)))
+
+    def require_value(self, key: str) -> None:
+        """Raise if the key of a single value has nothing after its colon.
+
+        The other tools write null and '' for their defaults, and a section may have no entries. A
+        twin has what its source runs with.
+        """
+        path = (*self.path, key)
+        if self._file.is_blank(path) and not self._file.is_from_twin:
+            raise empty_values.build_error(self._file, [path])
 
     def take_pairs(self, key: str) -> dict[str, Any]:
         """Take a mapping with arbitrary keys, such as labels. A missing value becomes ''."""

@@ -161,7 +161,7 @@ def _read_description(file: Path, location: str) -> Description:
     try:
         with file.open("rb") as opened:
             fields = json.loads(opened.read(_MAX_TEXT_BYTES))
-        saved_format = int(fields["format"])
+        saved_format = formats.parse_number(fields["format"], DESCRIPTION)
         if saved_format != FORMAT:
             why = f"it has format {saved_format}, and this kubedrill reads format {FORMAT}"
             raise _other_version_error(location, why)

@@ -7,12 +7,13 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import Field, ValidationError
 
-from kubedrill.cluster.config import stored_settings
+from kubedrill.cluster.config import empty_values, stored_settings
+from kubedrill.cluster.config.config_file import ConfigFile
 from kubedrill.cluster.config.edits import Edits, UnreadParts
 from kubedrill.cluster.config.node_settings import Frozen, Taint, repels_pods
 from kubedrill.cluster.config.reach import Reach
 from kubedrill.cluster.config.value_types import Text
-from kubedrill.system import paths, system_errors
+from kubedrill.system import formats, paths, system_errors
 from kubedrill.system.documents import loading, reading
 from kubedrill.system.documents.limits import Allowance, Malformed, shorten_problems
 from kubedrill.system.errors import InvalidSpec
@@ -29,6 +30,8 @@ DIGESTS_FILE = "addresses.sha256"
 # A "kind" of worker stands for all workers with the same settings.
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
+_FORMAT = 2
+SAVE_AGAIN = "save the twin again: kubedrill up --like CONTEXT --save DIRECTORY"
 _HOW_TO_CORRECT = "nothing was created; correct the file and run the command again"
 _HEADER = """\
 # The nodes of a running cluster. To create its twin: kubedrill up --config THIS_DIRECTORY
@@ -102,10 +105,12 @@ def read(directory: Path) -> Twin:
                 "or save a twin: kubedrill up --like CONTEXT --save DIRECTORY",
             ],
         )
-    text = _read_text(directory / TWIN_FILE)
-    allowance = Allowance(str(directory / TWIN_FILE))
     try:
-        return Twin.model_validate(_migrate(loading.load(text, allowance)))
+        return Twin.model_validate(_load(directory / TWIN_FILE))
+    except formats.NewerFormat as error:
+        raise InvalidSpec(error.what, todo=error.todo) from None
+    except formats.InvalidFormat as error:
+        raise InvalidSpec(error.what, todo=[f"write format: {_FORMAT}"]) from None
     except Malformed as error:
         evidence = [f"line {error.line}: {error.why}"]
         raise InvalidSpec(
@@ -121,11 +126,19 @@ def read(directory: Path) -> Twin:
         ) from None
 
 
-def _migrate(content: object) -> object:
-    if isinstance(content, dict) and content.get("format") == 1:
+def _load(file: Path) -> object:
+    """Return the content of twin.yaml, in today's format."""
+    name = str(file)
+    root = loading.select_only(loading.compose(_read_text(file), Allowance(name)), name)
+    if root is None:
+        raise InvalidSpec(f"{name} is empty", todo=[SAVE_AGAIN])
+    content = loading.construct(root, name)
+    if not isinstance(content, dict):
+        return content
+    empty_values.require_no_blanks(ConfigFile(name, content, root))
+    if formats.pop_number(content, name, newest=_FORMAT) == 1:
         stored_settings.migrate_unread(content)
-        content["format"] = 2
-    return content
+    return {**content, formats.KEY: _FORMAT}
 
 
 def read_corefile(directory: Path) -> str:
@@ -201,8 +214,6 @@ def _explain_pydantic_error(problem: Mapping[str, object]) -> str:
     keys = [str(key + 1) if isinstance(key, int) else key for key in location]
     if problem["type"] == "extra_forbidden":
         return f"unknown key '{'.'.join(keys)}'"
-    if keys == ["format"]:
-        return "format: this kubedrill reads up to format 2; a newer one may have saved the twin"
     place = ".".join(keys) or "the file"
     message = str(problem["msg"]).removeprefix("Value error, ")
     return f"{place}: {message}"

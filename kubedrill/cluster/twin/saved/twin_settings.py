@@ -27,6 +27,8 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     """
     twin = twin_directory.read(directory)
     file = config_file.read(directory / twin_directory.KUBEADM_FILE)
+    if not file.content:
+        raise InvalidSpec(f"{file.name} is empty", todo=[twin_directory.SAVE_AGAIN])
     if not file.is_kubeadms:
         raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
     if twin_directory.is_temporary(directory):

@@ -97,7 +97,7 @@ def test_a_file_without_keys_and_values(content: str, words: list[str], tmp_path
         assert word in str(caught.value)
 
 
-@pytest.mark.parametrize("content", ["", "# workers: 3\n", "---\n", "---\nworkers:\n---\n"])
+@pytest.mark.parametrize("content", ["", "# workers: 3\n", "---\n", "---\n{}\n---\n"])
 def test_a_file_without_any_key_leaves_all_as_it_is(content: str, tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
     config.write_text(content)
