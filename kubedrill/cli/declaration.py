@@ -13,6 +13,8 @@ CLUSTER_SECTION = "Which cluster"
 SERIES_SECTION = "Repeated runs"
 # The section with the flags of `cluster_flags.FLAGS`.
 NEW_CLUSTER_SECTION = "A new cluster"
+# How each flag begins with which the user allows a loss of data, such as --delete-data.
+_CONSENT_PREFIX = "delete_"
 
 
 class DrillSection(enum.StrEnum):
@@ -46,7 +48,8 @@ class DefaultCluster(enum.Enum):
     NAMED = enum.auto()
     # As NAMED, but the command also works if that cluster does not exist.
     OPTIONAL = enum.auto()
-    # $KUBEDRILL_NAME, else the only cluster if there is exactly one, else `lab`.
+    # $KUBEDRILL_NAME, else the only cluster if there is exactly one, else `lab`. With a flag that
+    # allows a loss of data, it is NAMED.
     ONLY_ONE = enum.auto()
     # The command chooses by itself: all clusters, a new one, or the one in a file.
     OWN_CHOICE = enum.auto()
@@ -95,6 +98,14 @@ class Declaration(NamedTuple):
         if DefaultCluster.NONE in self.cluster.choices():
             return False
         return self.cluster.otherwise in (DefaultCluster.NAMED, DefaultCluster.ONLY_ONE)
+
+    def choose_cluster_rule(self, flags: Mapping[str, Any]) -> DefaultCluster:
+        """Return the rule for one call. A call that may delete data never guesses its cluster."""
+        rule = self.cluster.choose(flags)
+        allows_loss = any(flags[flag] for flag in flags if flag.startswith(_CONSENT_PREFIX))
+        if rule is DefaultCluster.ONLY_ONE and allows_loss:
+            return DefaultCluster.NAMED
+        return rule
 
     def flags_in_sections(self) -> list[str]:
         return list(itertools.chain.from_iterable(self.sections.values()))

@@ -112,7 +112,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
         """Change a call's arguments: choose its cluster, and pass on `--echo` and `--dry`."""
         flags = call.arguments
         if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
-            rule = self.declaration.cluster.choose(flags)
+            rule = self.declaration.choose_cluster_rule(flags)
             flags["name"] = default_cluster.choose(rule) or flags["name"]
         if is_echo and "show_commands" in flags:
             flags["show_commands"] = True

@@ -15,7 +15,7 @@ from kubedrill.cluster.operate.cluster import Cluster, Platform
 from kubedrill.cluster.operate.container_images import load as loading
 from kubedrill.cluster.operate.container_images import loaded_images, spare_images
 from kubedrill.cluster.operate.container_images import registry as registries
-from kubedrill.cluster.operate.data import volatile
+from kubedrill.cluster.operate.data import node_data, volatile
 from kubedrill.cluster.operate.membership import scaling
 from kubedrill.cluster.operate.upgrades import upgrade as upgrades
 from kubedrill.drill.faults.model import ShrinkBack
@@ -26,10 +26,20 @@ from kubedrill.system.terminal.console import Console, several
 from kubedrill.system.terminal.hints import name_flag
 
 
-def stop(console: Console, name: str) -> None:
+def stop(console: Console, name: str, *, delete_data: bool = False) -> None:
     with lock_cluster(console, name) as (_, target):
-        for loss in volatile.list_losses(target):
-            console.say(f"stopping the nodes deletes: {loss}")
+        if "paused" in lifecycle.states(target).values():
+            advice = f"to have its memory examined, resume it: kubedrill resume{name_flag(name)}"
+        else:
+            advice = f"to keep its memory, pause it instead: kubedrill pause{name_flag(name)}"
+        node_data.require_allowed(
+            volatile.list_losses(target),
+            "stopping the nodes",
+            f"kubedrill stop --name {name}",
+            console,
+            allowed=delete_data,
+            todo=[advice],
+        )
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
     console.say(f"{name} is {state}; start it with: kubedrill start{name_flag(name)}")

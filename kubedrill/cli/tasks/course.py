@@ -3,23 +3,23 @@
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.task import JSON_HELP, NAME_HELP, UNNAMED, console, task
+from kubedrill.cli.task import JSON_HELP, STRICT_NAME_HELP, UNNAMED, console, task
 from kubedrill.system.terminal.hints import name_flag
 
 
 @task(
     group=HelpGroup.DAILY,
     rank=7,
-    # Labs default to the user's only cluster (ONLY_ONE), but lessons must not: their commands end
-    # with `kubedrill down`, which would delete that cluster.
+    # Lessons must not guess: their commands end with `kubedrill down`. Nor must the flags that undo
+    # a lab, which may restore a checkpoint.
     cluster=ByFlag(
         DefaultCluster.OPTIONAL,
-        break_=DefaultCluster.ONLY_ONE,
+        break_=DefaultCluster.NAMED,
+        undo=DefaultCluster.NAMED,
+        exam=DefaultCluster.NAMED,
         hint=DefaultCluster.ONLY_ONE,
         check=DefaultCluster.ONLY_ONE,
         solution=DefaultCluster.ONLY_ONE,
-        undo=DefaultCluster.ONLY_ONE,
-        exam=DefaultCluster.ONLY_ONE,
     ),
     effect=ByFlag(
         READS_ONLY,
@@ -61,7 +61,7 @@ from kubedrill.system.terminal.hints import name_flag
             "a random one)"
         ),
         "json": f"with --check or --list: {JSON_HELP}",
-        "name": NAME_HELP,
+        "name": f"{STRICT_NAME_HELP}; --hint, --check and --solution also take the only one",
         "list": "list all labs by domain, with title, level and minutes",
         "wait": "with --check: repeat the checks for as long as a correct fix can take to show",
         "form": (

@@ -12,6 +12,10 @@ from kubedrill.cli.task import (
     task,
 )
 
+_LOSE_MEMORY_HELP = (
+    "stop the nodes even if that loses files in memory; the cluster is never guessed"
+)
+
 
 @task(
     group=HelpGroup.DAILY,
@@ -75,9 +79,9 @@ def registry(_: Context, name: str = UNNAMED, of: str = "", upstream: str = "") 
     cluster=DefaultCluster.ONLY_ONE,
     effect="stop {cluster}",
     word="name",
-    help={"name": NAME_HELP},
+    help={"name": NAME_HELP, "delete_data": _LOSE_MEMORY_HELP},
 )
-def stop(_: Context, name: str = UNNAMED) -> None:
+def stop(_: Context, name: str = UNNAMED, delete_data: bool = False) -> None:
     """Stop a cluster, and keep its disks and addresses.
 
     Examples:
@@ -85,7 +89,7 @@ def stop(_: Context, name: str = UNNAMED) -> None:
     """
     from kubedrill.cli.commands import operations
 
-    operations.stop(console(), name)
+    operations.stop(console(), name, delete_data=delete_data)
 
 
 @task(
@@ -163,7 +167,7 @@ def resume(_: Context, name: str = UNNAMED) -> None:
         "json": f"with --list: {JSON_HELP}",
         "remove": "delete this checkpoint; the cluster is never guessed",
         "name": NAME_HELP,
-        "delete_data": "stop the nodes even if they have files in memory, which are then lost",
+        "delete_data": _LOSE_MEMORY_HELP,
     },
     values={"remove": "CHECKPOINT"},
 )
@@ -277,7 +281,9 @@ def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = 
         "to": "the next minor version of Kubernetes, such as 1.37, or a newer patch version",
         "name": NAME_HELP,
         "show_commands": "print every command run in a node, as a person would type it there",
-        "delete_data": "drain nodes even if pods have files in emptyDir volumes",
+        "delete_data": (
+            "drain nodes even if pods have files in emptyDir volumes; the cluster is never guessed"
+        ),
     },
     values={"to": "VERSION"},
 )

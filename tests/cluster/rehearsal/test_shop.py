@@ -174,7 +174,7 @@ def test_the_manual(lab: Cluster, tmp_path: Path) -> None:
 
 
 def test_all_data_outlives_stop_and_start(lab: Cluster, address: str, console: Console) -> None:
-    operations.stop(console, lab.spec.name)
+    operations.stop(console, lab.spec.name, delete_data=True)  # PostgreSQL's shared memory
     operations.start(console, lab.spec.name)
     assert orders(address) == ["a lamp"]
     assert orders(address, "a chair") == ["a chair"]

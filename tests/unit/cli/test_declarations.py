@@ -130,3 +130,51 @@ def test_two_commands_of_one_name_are_refused(package: Path) -> None:
     (package / "second.py").write_text(MODULE)
     with pytest.raises(InvalidDeclaration, match="'greet' is declared twice"):
         catalogue.collect(package.name, [str(package)])
+
+
+# The commands that may take the user's only cluster, each with the flags that keep it from that.
+# Before you add one: it must delete nothing of the user's, or refuse to without --delete-data.
+GUESSING_COMMANDS = {
+    "add-node": set(),
+    "addons": set(),
+    "checkpoint": {"remove", "delete_data"},
+    "checkup": {"delete_emptydir_data"},
+    "components": set(),
+    "course": {"break_", "undo", "exam"},
+    "dashboard": set(),
+    "exec": set(),
+    "kubeconfig": set(),
+    "load": set(),
+    "logs": set(),
+    "measure": set(),
+    "pause": set(),
+    "registry": set(),
+    "resume": set(),
+    "shell": set(),
+    "start": set(),
+    "stop": {"delete_data"},
+    "upgrade": {"delete_data"},
+}
+
+
+def choose_rule(command: CommandTask, *given: str) -> DefaultCluster:
+    flags = {flag: flag in given for flag in command.help}
+    return command.declaration.choose_cluster_rule(flags)
+
+
+@pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
+def test_no_command_that_deletes_data_guesses_its_cluster(command: CommandTask) -> None:
+    guessing_flags = [
+        flag for flag in command.help if choose_rule(command, flag) is DefaultCluster.ONLY_ONE
+    ]
+    assert bool(guessing_flags) == (command.typed_name in GUESSING_COMMANDS)
+    deleting_flags = GUESSING_COMMANDS.get(command.typed_name, set())
+    assert deleting_flags <= command.help.keys()
+    for flag in deleting_flags | {flag for flag in command.help if "delete" in flag}:
+        for other_flag in command.help:
+            assert choose_rule(command, flag, other_flag) is not DefaultCluster.ONLY_ONE
+
+
+def test_a_new_flag_of_consent_needs_no_declaration_against_guessing() -> None:
+    rule = declare().declaration.choose_cluster_rule({"delete_volumes": True})
+    assert rule is DefaultCluster.NAMED

@@ -12,8 +12,10 @@ from kubedrill.cli.commands import operations
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.nodes.base import NodeSpec
 from kubedrill.cluster.operate import cluster
+from kubedrill.cluster.operate.data.volatile import FIND_VOLATILE_SCRIPT
 from kubedrill.cluster.operate.health import status
 from kubedrill.system.errors import KubedrillError, NotFound
+from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
 world = cluster_world.world  # a fixture
@@ -69,6 +71,10 @@ def test_nodes_stop_and_start(
 ) -> None:
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     world.up(bare=True)
+    nothing_in_memory = Result(0, "", "")
+    world.kubernetes.answers = lambda _, call: (
+        nothing_in_memory if FIND_VOLATILE_SCRIPT in call.argv else None
+    )
     for off, on in ((operations.stop, operations.start), (operations.pause, operations.resume)):
         off(world.console, "lab")
         on(world.console, "lab")

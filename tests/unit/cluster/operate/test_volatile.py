@@ -90,6 +90,26 @@ def test_a_checkpoint_refuses_to_lose_files_in_memory(world: World) -> None:
     assert not checkpoints.listed(world.provider, "lab")
 
 
+def test_stop_loses_files_in_memory_only_with_consent(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
+    world.objects, world.provider.script = {"/api/v1/pods": [POD]}, full
+    with pytest.raises(DataInTheWay, match="volume cache of pod shop/db") as caught:
+        operations.stop(Console(), "lab")
+    assert caught.value.todo[-1].endswith("kubedrill stop --name lab --delete-data")
+    assert world.states() == {"running"}
+    operations.stop(Console(), "lab", delete_data=True)
+    assert "deletes: volume cache of pod shop/db" in capsys.readouterr().out
+    assert world.states() == {"stopped"}
+
+
+def test_stop_keeps_the_memory_of_a_paused_cluster(world: World) -> None:
+    operations.pause(Console(), "lab")
+    with pytest.raises(DataInTheWay, match="kubedrill resume"):
+        operations.stop(Console(), "lab")
+    assert world.states() == {"paused"}
+
+
 def test_checkpoint_and_restore_name_what_they_leave_out(
     world: World, capsys: pytest.CaptureFixture[str]
 ) -> None:
