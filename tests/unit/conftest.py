@@ -70,6 +70,9 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
             patch.setenv(variable, os.environ.get(variable) or str(Path(folder) / name))
         patch.setenv("HOME", str(nobodys_home))
         for variable in (
+            "DOCKER_CERT_PATH",
+            "DOCKER_TLS",
+            "DOCKER_TLS_VERIFY",
             "KUBECONFIG",
             "VAGRANT_HOME",
             "XDG_CACHE_HOME",

@@ -156,7 +156,7 @@ def _await_start(engine: TestedEngine, unshare: shell.Daemon, log: Path) -> int:
 def _environment(directory: Path, launch: Launch) -> list[str]:
     """Return a prefix that keeps a command from this user's Docker, state and kubeconfig."""
     home = directory / "home"
-    unset = ("DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")
+    unset = ("DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")
     return [
         "env",
         *(f"--unset={name}" for name in unset),

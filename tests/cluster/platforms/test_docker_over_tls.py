@@ -85,6 +85,7 @@ def client(tmp_path: Path) -> Iterator[Client]:
         port = undo.enter_context(docker_behind_tls(tmp_path))
         variables = {
             "DOCKER_HOST": f"tcp://{DOCKERS_HOST}:{port}",
+            "DOCKER_TLS_VERIFY": "1",
             "DOCKER_CERT_PATH": str(tmp_path),
             "HOME": str(tmp_path),
             "PATH": os.environ["PATH"],

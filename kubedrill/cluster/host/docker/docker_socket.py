@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 from urllib.parse import urlsplit
 
-from kubedrill.cluster.host.docker import podman
+from kubedrill.cluster.host.docker import docker_tls, podman
 from kubedrill.cluster.host.prerequisites import program_path
 from kubedrill.system.errors import DaemonUnavailable
 
@@ -93,7 +93,7 @@ def local_socket() -> Path:
         return path
     from kubedrill.cluster.host.docker import relay
 
-    return relay.open_relay(address(), certificates(), not _skips_verification())
+    return relay.open_relay(address(), choose_tls())
 
 
 def last_connection_failure() -> tuple[str, ...]:
@@ -106,34 +106,15 @@ def last_connection_failure() -> tuple[str, ...]:
     return relay.last_connection_failure()
 
 
-def _skips_verification() -> bool:
-    """Return whether the docker command's context was made with skip-tls-verify."""
-    current_context = _read_context(os.environ)
-    if current_context is None:
-        return False
-    _, endpoint = current_context
-    return endpoint.get("SkipTLSVerify") is True
-
-
-def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
-    """Return the directory with ca.pem, cert.pem and key.pem for a Docker daemon behind TLS.
-
-    None if there is no TLS.
-
-    https://docs.docker.com/engine/security/protect-access/
-    """
+def choose_tls(environ: Mapping[str, str] | None = None) -> docker_tls.DockerTls | None:
+    """Return how the docker command secures a connection to tcp://; None if it uses no TLS."""
     environ = os.environ if environ is None else environ
-    if environ.get("DOCKER_HOST"):
-        cert_path = environ.get("DOCKER_CERT_PATH")
-        if cert_path:
-            return Path(cert_path)
-        return _config_directory(environ) if environ.get("DOCKER_TLS_VERIFY") else None
-    current_context = context(environ)
+    current_context = _read_context(environ)
     if current_context is None:
-        return None
-    name, _ = current_context
+        return docker_tls.from_variables(environ, lambda: _config_directory(environ))
+    name, endpoint = current_context
     directory = _config_directory(environ) / "contexts" / "tls" / _context_id(name) / "docker"
-    return directory if directory.is_dir() else None
+    return docker_tls.from_context(directory, verify=endpoint.get("SkipTLSVerify") is not True)
 
 
 def remote_host(environ: Mapping[str, str] | None = None) -> str:

@@ -27,6 +27,7 @@ from urllib.parse import SplitResult, unquote, urlsplit
 
 from kubedrill.cluster.host import tls as host_tls
 from kubedrill.cluster.host.docker import ssh_ports
+from kubedrill.cluster.host.docker.docker_tls import DockerTls
 from kubedrill.system import connection_errors, shell
 from kubedrill.system.errors import DaemonUnavailable
 
@@ -61,14 +62,12 @@ def last_connection_failure() -> tuple[str, ...]:
 
 
 @functools.cache
-def open_relay(address: str, certificates: Path | None = None, verify: bool = True) -> Path:
+def open_relay(address: str, tls: DockerTls | None = None) -> Path:
     """Return a unix socket that leads to a Docker daemon as long as this process runs.
 
     Args:
         address: tcp://HOST:PORT or ssh://USER@HOST:PORT, which may end with the path of Docker's
             socket there.
-        certificates: the directory with ca.pem, cert.pem and key.pem, if Docker is behind TLS.
-        verify: False to use TLS without checking Docker's certificate.
 
     Raises:
         DaemonUnavailable: the address is of another kind, a certificate is unusable, or ssh does
@@ -87,10 +86,10 @@ def open_relay(address: str, certificates: Path | None = None, verify: bool = Tr
         _forward_by_ssh(url, path, _find_remote_socket(url))
     elif url.scheme in ("tcp", "http", "https") and url.hostname:
         target = (url.hostname, port or _DEFAULT_PORT)
-        # A request to skip the verification implies TLS, even without certificates.
-        uses_tls = certificates or url.scheme == "https" or not verify
-        tls = _tls_context(certificates, verify) if uses_tls else None
-        serve(path, lambda: connect_to(target, tls))
+        if url.scheme == "https":
+            tls = tls or DockerTls()
+        context = _build_tls_context(tls) if tls else None
+        serve(path, lambda: connect_to(target, context))
     else:
         raise _build_error(f"{address} is no unix://, tcp:// or ssh:// address")
     return path
@@ -207,19 +206,21 @@ def connect_to(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.so
     return connection
 
 
-def _tls_context(certificates: Path | None, verify: bool) -> ssl.SSLContext:
-    """Return the TLS settings.
-
-    Each file is optional, because a Docker context may lack the CA or the client's certificate.
-    """
+def _build_tls_context(tls: DockerTls) -> ssl.SSLContext:
     try:
-        files = {file.name: str(file) for file in certificates.iterdir()} if certificates else {}
-        tls = host_tls.client(files.get("ca.pem"), verify=verify)
-        if "cert.pem" in files:
-            tls.load_cert_chain(files["cert.pem"], files.get("key.pem"))
+        context = host_tls.client(str(tls.authority) if tls.authority else None, verify=tls.verify)
+        if tls.authority and not tls.verify:
+            context.load_verify_locations(tls.authority)  # the docker command reads it anyway
     except OSError as error:  # ssl.SSLError is an OSError
-        raise _build_error(f"the certificates in {certificates} cannot be used: {error}") from error
-    return tls
+        raise _build_error(f"{tls.authority} cannot be used: {error}") from error
+    if tls.client_files:
+        certificate, key = tls.client_files
+        try:
+            # Without a password, OpenSSL would prompt for that of an encrypted key.
+            context.load_cert_chain(certificate, key, password="")
+        except OSError as error:
+            raise _build_error(f"{certificate} and {key} cannot be used: {error}") from error
+    return context
 
 
 def _forward_by_ssh(url: SplitResult, path: Path, remote: str) -> None:

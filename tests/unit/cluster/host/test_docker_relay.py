@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.cluster.host.docker import docker_socket, relay
+from kubedrill.cluster.host.docker import docker_socket, docker_tls, relay
 from kubedrill.system import shell
 from kubedrill.system.errors import DaemonUnavailable
 
@@ -38,6 +38,14 @@ def test_tcp(daemon: http.server.ThreadingHTTPServer, monkeypatch: pytest.Monkey
     assert docker_socket.docker_responds()
     assert docker_socket.local_socket() == docker_socket.local_socket(), "one socket for all calls"
     assert docker_socket.local_socket().stat().st_uid == os.getuid()
+
+
+def test_a_leftover_path_of_certificates_switches_no_tls_on(
+    daemon: http.server.ThreadingHTTPServer, certificates: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{daemon.server_port}")
+    monkeypatch.setenv("DOCKER_CERT_PATH", str(certificates))
+    assert docker_socket.docker_responds()
 
 
 @pytest.fixture
@@ -104,7 +112,8 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(
 
         threading.Thread(target=echo, daemon=True).start()
         address = f"tcp://localhost:{listening.getsockname()[1]}"
-        way = relay.open_relay(address, certificates if encrypted else None)
+        tls = docker_tls.from_context(certificates, verify=True) if encrypted else None
+        way = relay.open_relay(address, tls)
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(str(way))
 

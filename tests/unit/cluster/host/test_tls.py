@@ -83,8 +83,57 @@ def test_docker(
 ) -> None:
     server.verify_mode = ssl.CERT_REQUIRED
     monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
+    monkeypatch.setenv("DOCKER_TLS_VERIFY", "1")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
     assert docker_socket.docker_responds()
+
+
+@pytest.mark.parametrize(
+    ("variables", "files", "responds"),
+    [
+        ({"DOCKER_TLS": "1"}, {"ca.pem": "stranger.pem"}, True),
+        ({"DOCKER_TLS": "1"}, {}, False),
+        ({"DOCKER_TLS_VERIFY": "1"}, {"ca.pem": "ca.pem"}, True),
+        ({"DOCKER_TLS_VERIFY": "1"}, {"ca.pem": "ca.pem", "cert.pem": "cert.pem"}, True),
+        ({"DOCKER_TLS_VERIFY": "1"}, {}, False),
+        ({"DOCKER_TLS_VERIFY": "0"}, {"ca.pem": "ca.pem"}, True),
+        ({"DOCKER_TLS_VERIFY": "0", "DOCKER_TLS": "1"}, {"ca.pem": "stranger.pem"}, False),
+        ({"DOCKER_TLS_VERIFY": "", "DOCKER_TLS": ""}, {"ca.pem": "ca.pem"}, False),
+    ],
+)
+@pytest.mark.parametrize("place", ["DOCKER_CERT_PATH", "DOCKER_CONFIG"])
+def test_the_variables_of_docker(
+    address: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    variables: dict[str, str],
+    files: dict[str, str],
+    responds: bool,
+    place: str,
+) -> None:
+    directory = tmp_path / "client"
+    directory.mkdir()
+    for name, source in files.items():
+        shutil.copy(tmp_path / source, directory / name)
+    # The system's certificates are no substitute for a missing ca.pem.
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    for name, value in {**variables, place: str(directory)}.items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
+    assert docker_socket.docker_responds() is responds
+    if shutil.which("docker"):
+        refusal = shell.run(["docker", "volume", "rm", "none"], check=False).stderr
+        assert ("501" in refusal or "Unsupported method" in refusal) is responds, refusal
+
+
+def test_a_context_ignores_the_variables_and_an_empty_directory(tmp_path: Path) -> None:
+    key = hashlib.sha256(b"far").hexdigest()
+    (tmp_path / "contexts/tls" / key / "docker").mkdir(parents=True)
+    meta = tmp_path / "contexts/meta" / key
+    meta.mkdir(parents=True)
+    (meta / "meta.json").write_text(json.dumps({"Endpoints": {"docker": {"Host": "tcp://far"}}}))
+    variables = {"DOCKER_CONFIG": str(tmp_path), "DOCKER_CONTEXT": "far", "DOCKER_TLS_VERIFY": "1"}
+    assert docker_socket.choose_tls(variables) is None
 
 
 def test_the_error_of_the_handshake_is_shown(
@@ -92,6 +141,7 @@ def test_the_error_of_the_handshake_is_shown(
 ) -> None:
     shutil.copy(tmp_path / "stranger.pem", tmp_path / "ca.pem")
     monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
+    monkeypatch.setenv("DOCKER_TLS_VERIFY", "1")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
     with pytest.raises(DaemonUnavailable, match="certificate is not trusted"):
         Docker().ping()
