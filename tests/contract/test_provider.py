@@ -11,6 +11,7 @@ from place import Place, booted
 from tars import tar_names
 
 from kubedrill.cluster.nodes.base import File, NetworkSpec, Node, NodeSpec
+from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.operate.health import logs
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.system.wait import until
@@ -266,6 +267,23 @@ class TestNode:
                 nowhere, NodeSpec(f"{nowhere}-worker-1", "worker", spec.address, spec.image)
             )
         assert nowhere not in place.provider.clusters()
+
+    def test_docker_finds_no_entrypoint_without_br_netfilter(
+        self, place: Place, steady: Node
+    ) -> None:
+        """So no node starts by itself after a boot of the host, nor one from a checkpoint."""
+        if place.kind != "docker":
+            pytest.skip("only Docker starts nodes after a boot")
+        docker = Docker()
+        image = f"kubedrill/test:{steady.name}"
+        find = ["test", "-x", *docker.inspect_container(steady.name)["Config"]["Entrypoint"]]
+        without_module = {"MaskedPaths": ["/proc/sys/net"]}
+        docker.commit(steady.name, image, {})
+        try:
+            assert docker.run_once(image, find, host={}, labels={})[0].status == 0
+            assert docker.run_once(image, find, host=without_module, labels={})[0].status == 1
+        finally:
+            docker.remove_image(image)
 
 
 class TestStates:

@@ -188,8 +188,8 @@ class DockerNode(NamedNode):
         container = self._docker.inspect_container(self._name)
         mounts_by_node = {self._name: mounts.read_user_mounts(container["HostConfig"])}
         mounts.require_usable(self._docker, mounts_by_node, "the node was not started")
-        host_bridges.protect(self._docker, container["Image"])
         try:
+            host_bridges.protect(self._docker, self._name, container["Image"])
             self._docker.act("start", self._name)
         except NotFound, DaemonUnavailable:
             raise

@@ -202,7 +202,6 @@ class DockerProvider:
         self._shells.close_shells_of(spec.name)  # an earlier node may have had this name
         mounts.require_usable(self._docker, {spec.name: spec.mounts}, "the node was not created")
         metadata = self._ensure_proxy(cluster, spec.image)
-        host_bridges.protect(self._docker, spec.image)
 
         # An existing disk may hold data that somebody needs. If the node cannot be created, only a
         # new disk is removed.
@@ -220,6 +219,7 @@ class DockerProvider:
         try:
             self._create_container(cluster, spec, host_config, limits)
             is_created = True
+            host_bridges.protect(self._docker, spec.name, spec.image)
             self._docker.act("start", spec.name)
         except KubedrillError as error:
             # Remove only what this call created. If the name was already taken, that container
@@ -381,8 +381,8 @@ class DockerProvider:
             # substitute.
             "devices": ["/dev/kmsg"] if docker_host.has("/dev/kmsg") else [],
             "port_bindings": port_bindings,
-            # Docker starts containers again after a restart of Docker or the host, but not after
-            # `stop` or `kill`.
+            # Docker starts containers again after its restart, but not after `stop` or `kill`. For
+            # a boot of the host, see host_bridges.py.
             "restart_policy": {"Name": "unless-stopped"},
         }
         if spec.ipv6:

@@ -16,6 +16,7 @@ from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.nodes.docker.node import DockerNode
 from kubedrill.cluster.nodes.docker.provider import DockerProvider
 from kubedrill.cluster.nodes.docker.storage import mounts
+from kubedrill.cluster.nodes.files import tar_of
 from kubedrill.system.errors import InvalidSpec, KubedrillError
 
 
@@ -27,6 +28,7 @@ def docker(tmp_path: Path) -> Mock:
     made = Mock(spec=Docker)
     made.info.return_value = {}
     made.run_once.return_value = (Mock(status=0), b"")  # on a host without br_netfilter
+    made.get_archive.return_value = tar_of({"kubedrill-entrypoint": (b"", 0o755)})
     for listing in (made.bridges, made.containers, made.volumes):
         listing.return_value = []
     return made
