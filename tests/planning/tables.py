@@ -199,6 +199,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_other_host.py",
         "test_docker_over_tls.py",
     ),
+    "kubedrill/cluster/nodes/tls_proxy.py": ("test_in_pods.py", "test_docker_over_tls.py"),
     "kubedrill/cluster/nodes/kubernetes/": ("test_in_pods.py", "contract/*[kubernetes"),
     "kubedrill/cluster/nodes/vagrant/": ("contract/*[vagrant",),
     "kubedrill/learn/inspect/": ("test_components_of_nodes.py",),

@@ -18,7 +18,7 @@ from kubedrill.cluster.host.finding import DoctorFinding
 from kubedrill.cluster.host.vms import vm_drivers
 from kubedrill.cluster.images import build
 from kubedrill.cluster.kube import subnets
-from kubedrill.cluster.nodes import record, way
+from kubedrill.cluster.nodes import record, tls_proxy, way
 from kubedrill.cluster.nodes.base import Provider
 from kubedrill.cluster.nodes.docker import daemon_host, host_bridges, ports, trial
 from kubedrill.cluster.nodes.docker.docker_client import Docker
@@ -121,6 +121,11 @@ def report_open_ports(
             f"warning: the proxy of {spec.name} has no password, so whoever reaches port "
             f"{urlsplit(metadata[record.PROXY]).port} of a host reaches all ports of its nodes; "
             "create the cluster again, with an image of this kubedrill: kubedrill build --pod-image"
+        )
+    elif record.PROXY in metadata and tls_proxy.TLS_PROXY not in metadata:
+        console.say(
+            f"warning: the password of the proxy of {spec.name} is sent unencrypted; "
+            "create the cluster again to get TLS"
         )
 
 

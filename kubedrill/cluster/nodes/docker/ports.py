@@ -1,6 +1,5 @@
 """Decide where a cluster's ports are published on Docker's host, and how they are reached."""
 
-import secrets
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
@@ -9,17 +8,15 @@ from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import facts
 from kubedrill.cluster.host.docker import engine, ssh_ports
 from kubedrill.cluster.host.docker.docker_check import DockerLocation
-from kubedrill.cluster.host.docker.tls_tunnel import TlsTunnel
+from kubedrill.cluster.nodes import tls_proxy
 from kubedrill.cluster.nodes.record import LOCALHOST, PROXY, SPEC
+from kubedrill.cluster.nodes.tls_proxy import TLS_PROXY
 
 # Metadata key for the host ports that must listen only on the loopback address. Example value:
 # '8080/tcp 53/udp'.
 LOOPBACK_PORTS = "loopback-ports"
 # Metadata key for the host ports that the user has opened on all addresses, in the same form.
 OPEN_PORTS = "open-ports"
-# Metadata key for the tls://HOST:PORT at which the proxy is published. The proxy's URL then names
-# this machine's end of the tunnel.
-TLS_PROXY = "tls-proxy"
 _ALL_ADDRESSES = "0.0.0.0"
 
 
@@ -33,29 +30,19 @@ def list_published_ports(spec: ClusterSpec) -> list[PortMapping]:
 
 def build_metadata(spec: ClusterSpec, location: DockerLocation) -> dict[str, str]:
     """Return the metadata that record how a new cluster on a remote Docker is reached."""
-    host = LOCALHOST if location.needs_tls else location.host
-    # The proxy has a password, because other users or containers may reach its port.
-    metadata = {PROXY: f"http://lab:{secrets.token_hex(16)}@{host}:{facts.free_port()}"}
     if location.needs_tls:
-        remote_host = f"[{location.host}]" if ":" in location.host else location.host
-        metadata[TLS_PROXY] = f"tls://{remote_host}:{facts.free_port()}"
+        metadata = tls_proxy.build_metadata(location.host, facts.free_port())
         metadata[OPEN_PORTS] = _list_ports_on(_ALL_ADDRESSES, spec)
-    elif location.publish != LOCALHOST:
-        metadata[LOOPBACK_PORTS] = _list_ports_on(LOCALHOST, spec)
+    else:
+        metadata = {PROXY: tls_proxy.build_url(location.host)}
+        if location.publish != LOCALHOST:
+            metadata[LOOPBACK_PORTS] = _list_ports_on(LOCALHOST, spec)
     return {key: value for key, value in metadata.items() if value}
 
 
 def _list_ports_on(address: str, spec: ClusterSpec) -> str:
     chosen = [port for port in list_published_ports(spec) if port.listen_address == address]
     return " ".join(f"{port.host_port}/{port.protocol}" for port in chosen)
-
-
-def find_tls_tunnel(cluster: str, metadata: Mapping[str, str]) -> TlsTunnel | None:
-    if TLS_PROXY not in metadata:
-        return None
-    local_end = urlsplit(metadata[PROXY])
-    remote_end = urlsplit(metadata[TLS_PROXY])
-    return TlsTunnel(cluster, local_end.port or 0, remote_end.hostname or "", remote_end.port or 0)
 
 
 def locate_cluster(location: DockerLocation, metadata: Mapping[str, str]) -> DockerLocation:

@@ -1,48 +1,29 @@
 """Run an HTTP proxy in a cluster's network, for a host that cannot reach that network directly.
 
 The proxy is one extra container with a published port. Its program is images/components/entrance.
-If that port is open to a network, socat guards it with TLS, and only those who may use Docker can
-read the key.
+If that port is open to a network, it has TLS, and only those who may use Docker can read the key.
 """
 
 from collections.abc import Mapping
+from functools import partial
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
 from kubedrill.cluster.host.docker import engine
 from kubedrill.cluster.host.docker.docker_check import DockerLocation
-from kubedrill.cluster.nodes import way
+from kubedrill.cluster.nodes import tls_proxy, way
 from kubedrill.cluster.nodes.docker import labels as docker_labels
-from kubedrill.cluster.nodes.docker import ports, refusals
+from kubedrill.cluster.nodes.docker import refusals
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.nodes.record import PROXY
 from kubedrill.system import dry_run
 from kubedrill.system.errors import KubedrillError
-from kubedrill.system.wait import until
 
 # The proxy's container is not a node, so it does not carry the label of nodes.
 LABEL = docker_labels.PROXY_OF
 _PROGRAM = "entrance"
-_PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
 _ADDRESS_LAST_OCTET = 3
-_TLS_PORT = 3129
-_KEY = "/root/entrance.pem"
-_KEY_SECONDS = 30
-# Runs the command in its arguments behind TLS. If either process ends, Docker restarts both.
-_WITH_TLS = f"""
-set -e
-if [ ! -e {_KEY} ]; then
-    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 \\
-        -subj /CN={_PROGRAM} -keyout {_KEY}.key -out {_KEY}.crt
-    cat {_KEY}.crt >>{_KEY}.key
-    mv {_KEY}.key {_KEY}
-fi
-"$@" &
-socat OPENSSL-LISTEN:{_TLS_PORT},cert={_KEY},cafile={_KEY},verify=1,fork,reuseaddr,nodelay,backlog=512 \\
-    TCP:127.0.0.1:{_PORT},nodelay &
-wait -n
-"""  # noqa: E501
 
 
 def ensure(
@@ -66,7 +47,7 @@ def ensure(
         return
     _create_and_start(docker, cluster, subnet, metadata, image, location)
     reopen(docker, cluster, metadata)
-    published = urlsplit(metadata.get(ports.TLS_PROXY, metadata[PROXY]))
+    published = urlsplit(metadata.get(tls_proxy.TLS_PROXY, metadata[PROXY]))
     unreachable = KubedrillError(
         f"your machine does not reach a port that {engine.name()} publishes",
         evidence=[location.why],
@@ -87,12 +68,12 @@ def _create_and_start(
     name = f"{cluster}-{_PROGRAM}"
     proxy_url = urlsplit(metadata[PROXY])
     command = [_PROGRAM, subnet]
-    port = _PORT
+    port = tls_proxy.PLAIN_PORT
     host_port = proxy_url.port
-    tunnel = ports.find_tls_tunnel(cluster, metadata)
+    tunnel = tls_proxy.find_tunnel(cluster, metadata)
     if tunnel:
-        command = ["bash", "-c", _WITH_TLS, "bash", *command]
-        port = _TLS_PORT
+        command = tls_proxy.wrap_command(command)
+        port = tls_proxy.TLS_PORT
         host_port = tunnel.port
     docker.create_container(
         name,
@@ -124,9 +105,10 @@ def reopen(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> bool:
     container_id = containers[0]["Id"]
     if containers[0]["State"] != "running":
         _start(docker, cluster, container_id)
-    tunnel = ports.find_tls_tunnel(cluster, metadata)
+    tunnel = tls_proxy.find_tunnel(cluster, metadata)
     if tunnel:
-        tunnel.ensure(container_id, lambda: _read_key(docker, cluster, container_id))
+        run_in_proxy = partial(docker.execute, container_id)
+        tunnel.ensure(container_id, lambda: tls_proxy.read_key(cluster, run_in_proxy))
     return True
 
 
@@ -139,17 +121,6 @@ def _start(docker: Docker, cluster: str, container_id: str) -> None:
         address = str(IPv4Network(network.subnet)[_ADDRESS_LAST_OCTET]) if network else ""
         headline = f"the proxy of {cluster} could not be started"
         raise refusals.explain(docker, cluster, address, headline, error) from error
-
-
-def _read_key(docker: Docker, cluster: str, container_id: str) -> str:
-    result = until(
-        lambda: docker.execute(container_id, ["cat", _KEY]),
-        lambda attempt: (attempt.status == 0, attempt.stderr),
-        within=_KEY_SECONDS,
-        every=0.1,
-        what=f"the key of the proxy of {cluster}",
-    )
-    return result.stdout
 
 
 def remove(docker: Docker, cluster: str) -> None:

@@ -3,7 +3,6 @@
 import itertools
 import json
 import random
-import secrets
 import socket
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -81,13 +80,12 @@ class HostCluster:
         response: dict[str, Any] = json.loads(output)
         return list(response["items"]) if response["kind"] == "List" else [response]
 
-    def choose_proxy_url(self) -> str:
-        """Choose the URL at which this machine will reach the proxy of a new nested cluster.
+    def choose_node_port(self) -> tuple[str, int]:
+        """Choose the host and the port at which the proxy of a new nested cluster is published.
 
         Returns:
-            A URL with a random NodePort, which is probably free, on a reachable node (or on any
-            Ready node if none responds). The URL includes a password, because a NodePort is open
-            on every node.
+            A reachable node (or any Ready node if none responds), and a random NodePort, which is
+            probably free.
 
         Raises:
             KubedrillError: no node is Ready.
@@ -99,7 +97,7 @@ class HostCluster:
             )
         responding = filter_reachable(addresses)
         host = responding[0] if responding else addresses[0]
-        return f"http://lab:{secrets.token_hex(16)}@{host}:{random.choice(_NODE_PORTS)}"
+        return host, random.choice(_NODE_PORTS)
 
 
 def list_ready_addresses(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -147,6 +145,9 @@ class ClusterLocation:
         slow: the slowness of the nodes; 0 until it is measured.
         proxy: the URL of the cluster's proxy, with its password. Empty if the cluster's ConfigMap
             has it, where earlier releases put it.
+        tls_proxy: the tls://HOST:PORT of the proxy's NodePort. Empty if an earlier release created
+            the cluster, without TLS.
+        key: the proxy's TLS key. Empty until the proxy has run.
     """
 
     host: HostCluster
@@ -154,6 +155,8 @@ class ClusterLocation:
     subnet: str
     slow: float = 0.0
     proxy: str = field(default="", repr=False)
+    tls_proxy: str = ""
+    key: str = field(default="", repr=False)
 
     @property
     def is_speed_measured(self) -> bool:
@@ -199,6 +202,8 @@ class ClusterLocation:
             "subnet": self.subnet,
             "slow": self.slow,
             "proxy": self.proxy,
+            "tls_proxy": self.tls_proxy,
+            "key": self.key,
         }
         paths.write_atomically(file, json.dumps(stored), mode=0o600)
 
@@ -208,8 +213,15 @@ def load(file: Path) -> ClusterLocation:
     try:
         stored = formats.read_json(file)
         host = HostCluster.from_json(stored["host"])
-        proxy = stored.get("proxy", "")
-        return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"], proxy)
+        return ClusterLocation(
+            host,
+            stored["namespace"],
+            stored["subnet"],
+            stored["slow"],
+            proxy=stored.get("proxy", ""),
+            tls_proxy=stored.get("tls_proxy", ""),
+            key=stored.get("key", ""),
+        )
     except FileNotFoundError:
         raise NotFound(f"there is no network of {file.stem}") from None
     except formats.DAMAGE as error:

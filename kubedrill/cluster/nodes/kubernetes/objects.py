@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from kubedrill.cluster.config.quantities import parse_quantity
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import facts
+from kubedrill.cluster.nodes import tls_proxy
 from kubedrill.cluster.nodes.base import NetworkSpec, NodeSpec
 from kubedrill.cluster.nodes.record import PROXY
 
@@ -19,9 +20,10 @@ Object = dict[str, Any]
 CLUSTER = "kubedrill.cluster"
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
-# Name of the Deployment, Service and Secret of the proxy that leads to the nodes, and its port.
+# Name of the Deployment, Service and Secret of the proxy that leads to the nodes.
 PROXY_NAME = "entrance"
-PORT = 3128
+# Name of the Secret that keeps the proxy's TLS key for its later pods.
+_KEY_SECRET = f"{PROXY_NAME}-key"
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
 _PROXY_HOST_NUMBER = 3
 _GATEWAY_HOST_NUMBER = 1
@@ -141,8 +143,17 @@ def _build_proxy_secret(network: NetworkSpec) -> Object:
     }
 
 
+def build_key_secret(key: str) -> Object:
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": _KEY_SECRET},
+        "stringData": {tls_proxy.KEY_VARIABLE: key},
+    }
+
+
 def _build_proxy_service(node_port: int | None) -> Object:
-    port = {"port": PORT}
+    port = {"port": tls_proxy.TLS_PORT}
     if node_port:
         port["nodePort"] = node_port
     return {
@@ -156,8 +167,13 @@ def _build_proxy_service(node_port: int | None) -> Object:
 def _build_proxy_deployment(namespace: str, network: NetworkSpec, image: str) -> Object:
     address = _host_address(network.subnet, _PROXY_HOST_NUMBER)
     container = _build_container(namespace, network.subnet, address, image, subcommand="entrance")
-    container["readinessProbe"] = {"tcpSocket": {"port": PORT}, "periodSeconds": 1}
-    container["envFrom"] = [{"secretRef": {"name": PROXY_NAME}}]
+    container["command"] = tls_proxy.wrap_command(container["command"])
+    # At socat's port, each probe would log a failed handshake.
+    container["readinessProbe"] = {"tcpSocket": {"port": tls_proxy.PLAIN_PORT}, "periodSeconds": 1}
+    container["envFrom"] = [
+        {"secretRef": {"name": PROXY_NAME}},
+        {"secretRef": {"name": _KEY_SECRET, "optional": True}},
+    ]
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

@@ -8,13 +8,15 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import kubectl
-from kubedrill.cluster.nodes import speed
+from kubedrill.cluster.host.docker import tls_tunnel
+from kubedrill.cluster.nodes import speed, tls_proxy
 from kubedrill.cluster.nodes.base import NetworkSpec, Node, NodeSpec, Observer
 from kubedrill.cluster.nodes.kubernetes import host_cluster, objects
 from kubedrill.cluster.nodes.kubernetes.host_cluster import ClusterLocation, HostCluster
@@ -22,6 +24,7 @@ from kubedrill.cluster.nodes.kubernetes.node import PodNode
 from kubedrill.cluster.nodes.kubernetes.objects import Object
 from kubedrill.cluster.nodes.nodes import sort_by_role_and_number
 from kubedrill.cluster.nodes.record import PROXY, VERSION
+from kubedrill.cluster.nodes.tls_proxy import TLS_PROXY
 from kubedrill.system import paths
 from kubedrill.system.errors import CommandFailed, Hopeless, KubedrillError, NotFound
 from kubedrill.system.shell import Result
@@ -37,6 +40,7 @@ _PULL_SECONDS = 120
 _ROOM_SECONDS = 300
 # Seconds to tolerate rejected pods, since controllers take a while to set up a new namespace.
 _REFUSAL_SECONDS = 60
+_PROXY_SELECTOR = f"--selector=app={objects.PROXY_NAME}"
 _NO_POD_YET = "the pod is not there yet"
 _SEE_DOCTOR_HINT = (
     "see what the host cluster must allow: kubedrill doctor --provider kubernetes --context CTX"
@@ -79,6 +83,7 @@ class KubernetesProvider:
         self._home = home or paths.state() / "kubernetes"
         # Set to abort all threads that are waiting for pods (see `kept_open`).
         self._abort_waits = threading.Event()
+        self._key_lock = threading.Lock()
 
     def check(self) -> None:
         """Do nothing: there is no host cluster to check until a nested cluster names one."""
@@ -87,10 +92,10 @@ class KubernetesProvider:
         """Do nothing: `create_network` detects problems with the host cluster."""
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the metadata of a new cluster: its host cluster, and the URL of its proxy."""
+        """Return the metadata of a new cluster: its host cluster, and the URLs of its proxy."""
         kubeconfigs = tuple(file.absolute() for file in self._list_kubeconfigs())
         host = HostCluster(spec.host_cluster.context, kubeconfigs, image)
-        return {HOST: host.to_json(), PROXY: host.choose_proxy_url()}
+        return {HOST: host.to_json(), **tls_proxy.build_metadata(*host.choose_node_port())}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the cluster's Kubernetes version, mapped to a placeholder.
@@ -110,11 +115,16 @@ class KubernetesProvider:
         host = self._choose_host_cluster(cluster, network)
         self._require_unused_name_and_subnet(cluster, network.subnet)
         namespace = f"kubedrill-{cluster}-{secrets.token_hex(3)}"
-        proxy = network.metadata.get(PROXY, "")
-        location = ClusterLocation(host, namespace, network.subnet, proxy=proxy)
+        location = ClusterLocation(
+            host,
+            namespace,
+            network.subnet,
+            proxy=network.metadata.get(PROXY, ""),
+            tls_proxy=network.metadata.get(TLS_PROXY, ""),
+        )
         # Save the file first, so that `remove_cluster` can clean up if this process is killed.
         location.save(self._file(cluster))
-        proxy_port = urlsplit(proxy).port
+        proxy_port = urlsplit(location.tls_proxy).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
             _create_object(location, objects.build_namespace(cluster, namespace))
@@ -158,6 +168,7 @@ class KubernetesProvider:
             self.remove_cluster(cluster)
 
     def network(self, cluster: str) -> NetworkSpec | None:
+        """Return the cluster's network, or None if it is missing. Restart the proxy's tunnel."""
         if cluster not in self.clusters():
             return None
         location = self._load(cluster)
@@ -167,6 +178,7 @@ class KubernetesProvider:
         network = objects.parse_network_config_map(config_maps[0])
         if not location.proxy:
             return network
+        _ensure_tunnel(cluster, location)
         return NetworkSpec(network.subnet, {**network.metadata, PROXY: location.proxy})
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
@@ -249,10 +261,12 @@ class KubernetesProvider:
     ) -> Node:
         """Wait for a node's pod and for the cluster's proxy, then start the node."""
         node_selector = f"--field-selector=metadata.name={spec.name}"
-        proxy_selector = f"--selector=app={objects.PROXY_NAME}"
-        for selector in (node_selector, proxy_selector):
+        for selector in (node_selector, _PROXY_SELECTOR):
             _await_pod(location, selector, abort, self._clock)
-        if PROXY in network.metadata:
+        if location.tls_proxy:
+            host_cluster.require_reachable_proxy(location.tls_proxy)
+            location = self._open_proxy(cluster)
+        elif PROXY in network.metadata:
             host_cluster.require_reachable_proxy(network.metadata[PROXY])
         node = PodNode(location, spec.name, spec.role, spec.address, self._observer)
         node.start()
@@ -261,6 +275,19 @@ class KubernetesProvider:
             measured_location = replace(location, slow=speed.measure_processor(node))
             measured_location.save(self._file(cluster))
         return node
+
+    def _open_proxy(self, cluster: str) -> ClusterLocation:
+        """Start the tunnel to a running proxy. Return the cluster's location, with the key."""
+        with self._key_lock:  # nodes are created at the same time
+            location = self._load(cluster)
+            if not location.key:
+                key = tls_proxy.read_key(cluster, partial(_run_in_proxy, location))
+                # The Secret exists if an earlier `up` was interrupted here.
+                _create_object(location, objects.build_key_secret(key), may_exist=True)
+                location = replace(location, key=key)
+                location.save(self._file(cluster))
+        _ensure_tunnel(cluster, location)
+        return location
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         if cluster not in self.clusters():
@@ -281,6 +308,9 @@ class KubernetesProvider:
             return []
         file = self._file(cluster)
         location = host_cluster.load(file)
+        # Stop the tunnel first, since the host cluster may be gone for good.
+        if tunnel := _find_tunnel(cluster, location):
+            tls_tunnel.stop(cluster, tunnel.host)
         try:
             removed = [f"node {node.name}" for node in self.nodes(cluster)]
             location.remove()
@@ -303,6 +333,23 @@ class KubernetesProvider:
         return host_cluster.load(self._file(cluster))
 
 
+def _find_tunnel(cluster: str, location: ClusterLocation) -> tls_tunnel.TlsTunnel | None:
+    return tls_proxy.find_tunnel(cluster, {PROXY: location.proxy, TLS_PROXY: location.tls_proxy})
+
+
+def _ensure_tunnel(cluster: str, location: ClusterLocation) -> None:
+    tunnel = _find_tunnel(cluster, location)
+    if tunnel and location.key:
+        tunnel.ensure(location.namespace, lambda: location.key)
+
+
+def _run_in_proxy(location: ClusterLocation, command: Sequence[str]) -> Result:
+    for pod in location.get("pods", _PROXY_SELECTOR):
+        if not objects.is_lost(pod):
+            return location.kubectl("exec", pod["metadata"]["name"], "--", *command, check=False)
+    return Result(1, "", _NO_POD_YET)
+
+
 def _create_pod(location: ClusterLocation, network: NetworkSpec, spec: NodeSpec) -> None:
     """Create the pod of a node, after deleting an evicted or terminating pod of the same name."""
     namesakes = location.get("pods", f"--field-selector=metadata.name={spec.name}")
@@ -314,7 +361,7 @@ def _create_pod(location: ClusterLocation, network: NetworkSpec, spec: NodeSpec)
     _create_object(location, objects.node_pod(location.namespace, network.subnet, spec))
 
 
-def _create_object(location: ClusterLocation, manifest: Object) -> None:
+def _create_object(location: ClusterLocation, manifest: Object, *, may_exist: bool = False) -> None:
     """Create the namespace of a cluster, or an object in it."""
     kind = manifest["kind"]
     flags = [] if kind == "Namespace" else [f"--namespace={location.namespace}"]
@@ -331,7 +378,7 @@ def _create_object(location: ClusterLocation, manifest: Object) -> None:
         every=0.2,
         what=f"the namespace {location.namespace}",
     )
-    if result.status == 0:
+    if result.status == 0 or (may_exist and "(AlreadyExists)" in result.stderr):
         return
     evidence = result.output.splitlines()[-5:]
     timed_out = "imeout" in result.stderr  # "Timeout" or "timeout"

@@ -45,7 +45,7 @@ class TestSettings:
 
     @pytest.fixture
     def places(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AllProviders:
-        monkeypatch.setattr(HostCluster, "choose_proxy_url", lambda _: "http://192.0.2.7:31234")
+        monkeypatch.setattr(HostCluster, "choose_node_port", lambda _: ("192.0.2.7", 31234))
         monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: True)
         monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: True)
         pods = KubernetesProvider(
@@ -57,8 +57,11 @@ class TestSettings:
         stored = json.loads((repository() / "tests/data/stored-clusters.json").read_text())
         for which, image in (("VMs", ""), ("pods", "registry.example/node:x"), ("1+2", "")):
             before = stored[f"f72cc32: {which}"]
-            settings = places.settings(ClusterSpec.from_metadata(before), image)
+            settings = dict(places.settings(ClusterSpec.from_metadata(before), image))
             ours = ("provider", "vm-driver", "host-cluster", "api-proxy")
+            if which == "pods":  # the proxy had no TLS then
+                assert settings.pop("tls-proxy") == "tls://192.0.2.7:31234"
+                before["api-proxy"] = settings["api-proxy"]
             assert settings == {key: before[key] for key in ours if key in before}
 
     @pytest.mark.parametrize(("driver", "asked"), [("auto", 1), ("kvm", 1), ("virtualbox", 0)])

@@ -12,10 +12,10 @@ from kubedrill.cluster.config import spec
 from kubedrill.cluster.host.docker import docker_check, ssh_ports
 from kubedrill.cluster.host.docker.docker_check import DockerLocation
 from kubedrill.cluster.loading import spec_loader
-from kubedrill.cluster.nodes import way
+from kubedrill.cluster.nodes import tls_proxy, way
 from kubedrill.cluster.nodes.base import NetworkSpec
 from kubedrill.cluster.nodes.docker import ports
-from kubedrill.cluster.nodes.kubernetes import host_cluster, objects
+from kubedrill.cluster.nodes.kubernetes import objects
 from kubedrill.cluster.nodes.record import PROXY, SPEC
 from kubedrill.system import shell
 from kubedrill.system.errors import KubedrillError
@@ -54,7 +54,7 @@ def test_with_tcp_a_port_is_open_only_on_request_and_the_proxy_has_tls(
     place, metadata = created("tcp://big:2376", asked, monkeypatch)
     assert list_addresses(place, metadata) == ["127.0.0.1", "127.0.0.1", "0.0.0.0"]
     url = urlsplit(metadata[PROXY])
-    tunnel = ports.find_tls_tunnel("lab", metadata)
+    tunnel = tls_proxy.find_tunnel("lab", metadata)
     assert (url.hostname, url.port, tunnel.host) == ("127.0.0.1", tunnel.local_port, "big")
     closed, kept, wide, proxy = ports.describe(place, metadata, asked)
     assert closed.endswith("listenAddress: 0.0.0.0 opens it to everybody")
@@ -69,7 +69,7 @@ def test_an_older_cluster_behind_tcp_is_reached_as_before(
 ) -> None:
     place, _ = created("tcp://big:2376", asked, monkeypatch)
     metadata = {PROXY: "http://lab:secret@big:4000", "loopback-ports": "8081/tcp"}
-    assert ports.find_tls_tunnel("lab", metadata) is None
+    assert tls_proxy.find_tunnel("lab", metadata) is None
     assert list_addresses(place, metadata) == ["0.0.0.0", "127.0.0.1", "0.0.0.0"]
     assert ports.describe(place, metadata, asked)[-1].endswith("again to get TLS")
 
@@ -122,11 +122,9 @@ def test_ssh_listens_on_loopback_and_its_failure_is_reported(
     assert " ".join(commands[0]).endswith("-l me -p 2222 -L 127.0.0.1:8080:127.0.0.1:8080 -- big")
 
 
-def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(host_cluster.HostCluster, "get", lambda *_: [])
-    monkeypatch.setattr(host_cluster, "list_ready_addresses", lambda _: ["192.0.2.7"])
-    monkeypatch.setattr(host_cluster, "filter_reachable", list)
-    url, another = (host_cluster.HostCluster("big", ()).choose_proxy_url() for _ in range(2))
+def test_the_proxy_of_a_cluster_in_pods_gets_a_password_and_only_its_tls_is_published() -> None:
+    url, another = (tls_proxy.build_metadata("192.0.2.7", 31234)[PROXY] for _ in range(2))
+    assert urlsplit(url).hostname == "127.0.0.1"
     password = urlsplit(url).password
     assert password
     assert password not in another
@@ -139,7 +137,13 @@ def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.Monk
         {"ENTRANCE_LOGIN": f"lab:{password}"},
     )
     (container,) = manifests[-1]["spec"]["template"]["spec"]["containers"]
-    assert container["envFrom"] == [{"secretRef": secret["metadata"]}]
+    assert container["envFrom"] == [
+        {"secretRef": secret["metadata"]},
+        {"secretRef": {**objects.build_key_secret("")["metadata"], "optional": True}},
+    ]
+    (service,) = [manifest for manifest in manifests if manifest["kind"] == "Service"]
+    (port,) = service["spec"]["ports"]
+    assert f"OPENSSL-LISTEN:{port['port']}," in " ".join(container["command"])
 
 
 @pytest.mark.parametrize(("status", "is_open"), [(405, True), (407, False)])
