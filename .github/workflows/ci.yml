@@ -55,7 +55,7 @@ jobs:
         with:
           python-version: "3.15"
       - name: Create a cluster
-        run: python3 -m venv .venv && .venv/bin/pip install -q -e . && .venv/bin/invoke setup up
+        run: python3.15 -m venv .venv && .venv/bin/pip install -q -e . && .venv/bin/invoke setup up
 
   tests:
     name: tests on real clusters

@@ -177,7 +177,7 @@ jobs:
           persist-credentials: false
       - name: Install kubedrill, Docker and Vagrant
         run: |
-          python3 -m venv .venv
+          python3.15 -m venv .venv
           # Without constraints.txt: this job gets the newest version of each library, as users do.
           .venv/bin/python -m pip install --quiet --editable .
           # Without KVM, VMs would be emulated for hours.

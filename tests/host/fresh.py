@@ -24,7 +24,7 @@ _GO = "usr/local/go"
 def first_command() -> str:
     """Return the README's first command for a clone."""
     lines = (paths.repository() / "README.md").read_text().splitlines()
-    return next(line.strip() for line in lines if line.startswith("    python3 -m venv .venv "))
+    return next(line.strip() for line in lines if line.startswith("    python3.15 -m venv .venv "))
 
 
 def settings() -> dict[str, str]:

@@ -34,7 +34,7 @@ systemctl --quiet enable systemd-networkd
 systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer fstrim.timer
 useradd --create-home --shell /bin/bash --groups docker user
 for home in /root /home/user; do install -D -m 644 /given/key.pub $home/.ssh/authorized_keys; done
-mv /given/python /opt/python && ln -s /opt/python/bin/python3 /usr/local/bin/python3
+mv /given/python /opt/python && ln -s /opt/python/bin/python3 /opt/python/bin/python3.15 /usr/local/bin/
 python3 -m venv /home/user/venv
 /home/user/venv/bin/pip install --quiet --no-index --no-deps /given/*.whl
 for site in /home/user/venv/lib/python*/site-packages; do echo /home/user/kubedrill >"$site/kubedrill.pth"; done

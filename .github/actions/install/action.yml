@@ -30,5 +30,5 @@ runs:
       shell: bash
       run: |
         sudo install -d -o "$USER" /opt/kubedrill "$XDG_CACHE_HOME" "$XDG_STATE_HOME"
-        python3 -m venv .venv
+        python3.15 -m venv .venv
         .venv/bin/python -m pip install --quiet --constraint constraints.txt --editable '.[dev]'

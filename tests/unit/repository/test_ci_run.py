@@ -12,7 +12,7 @@ from kubedrill.system import paths, shell
 # The clock is a file: minutes since CI began. What takes time writes a later one.
 PROGRAMS = {
     "date": 'if [ "$1" = +%s ]; then awk "{ print int(60 * \\$1) }" clock; else echo 7; fi',
-    "python3": ":",
+    "python3.15": ":",
     "git": 'case "$2" in --count) echo 42;; *) echo false;; esac',
     "chromium": ":",
     "chromedriver": ":",
@@ -47,4 +47,4 @@ def test_it_ends_with_the_last_line_and_the_status_of_the_tests(tmp_path: Path) 
 
 
 def test_what_hangs_is_interrupted_before_ci_ends_it(tmp_path: Path) -> None:
-    assert run_ci(tmp_path, "sleep 50", python3="echo 85.99 >clock").status == 124
+    assert run_ci(tmp_path, "sleep 50", **{"python3.15": "echo 85.99 >clock"}).status == 124

@@ -3,6 +3,7 @@ links and examples.
 """
 
 import re
+import tomllib
 from itertools import chain
 from pathlib import Path
 
@@ -97,6 +98,15 @@ def test_links_lead_somewhere(page: Path) -> None:
 def test_the_readme_names_every_page() -> None:
     text = README.read_text()
     assert {str(page.relative_to(ROOT)) for page in MANUAL} <= set(documented.links(text))
+
+
+def test_each_venv_is_made_with_the_python_that_kubedrill_needs() -> None:
+    """An older `python3` would leave a .venv that keeps its Python at the next try."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    files = [*PAGES, *OTHER_PAGES, ROOT / ".ci" / "run", *ROOT.glob(".github/**/*.yml")]
+    text = "".join(file.read_text() for file in files)
+    programs = set(re.findall(r"(python[\d.]*) -m venv", text))
+    assert programs == {f"python{project['requires-python'].removeprefix('>=')}"}
 
 
 def test_pages_that_messages_and_examples_name_are_there() -> None:
