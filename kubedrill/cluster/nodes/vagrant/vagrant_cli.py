@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from kubedrill.cluster.nodes.vagrant import virtualbox
 from kubedrill.system import locales
 from kubedrill.system.errors import KubedrillError, MissingPrerequisite
 
@@ -46,6 +47,7 @@ class Machines:
         import vagrant
 
         log = self._directory / f"vagrant-{name}.log"
+        earlier_bytes = log.stat().st_size if log.exists() else 0
         open_log = partial(log.open, "ab")
         # Use the C locale, because Vagrant parses the output of VBoxManage and other programs.
         env = locales.with_c_locale(os.environ)
@@ -64,7 +66,9 @@ class Machines:
                 todo=["run: kubedrill setup --provider vagrant"],
             ) from error
         except subprocess.CalledProcessError as error:
-            lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
+            output = log.read_bytes()[earlier_bytes:].decode(errors="replace")
+            virtualbox.require_no_clash_with_kvm(output)
+            lines = [line for line in output.splitlines() if line.strip()]
             raise KubedrillError(
                 f"Vagrant failed: {name} was not {goal}",
                 evidence=lines[-12:],

@@ -15,7 +15,7 @@ from pathlib import Path
 from kubedrill.cluster.nodes.base import State
 from kubedrill.cluster.nodes.vagrant.hypervisor import Verb
 from kubedrill.system import shell
-from kubedrill.system.errors import KubedrillError, NotFound
+from kubedrill.system.errors import KubedrillError, MissingPrerequisite, NotFound
 
 # Since VirtualBox 6.1.28, host-only networks must lie in the ranges that this file lists, or in the
 # default range if the file is missing. https://www.virtualbox.org/manual/ch06.html#network_hostonly
@@ -27,6 +27,9 @@ _COPY_SECONDS = 1800
 # Signs of a missing VM in an error. The message may be translated, but the name of the failed call
 # appears in every language.
 _NO_SUCH_VM = ("Could not find a registered machine", '"FindMachine(')
+# VirtualBox's errors if KVM holds the processor's virtualization, each with KVM's module there.
+# Since Linux 6.12, a loaded module holds it even while KVM runs no VM.
+_KVM_MODULE_BY_ERROR = {"VERR_VMX_IN_VMX_ROOT_MODE": "kvm_intel", "VERR_SVM_IN_USE": "kvm_amd"}
 _STATES: dict[str, State] = {
     "running": "running",
     "starting": "running",
@@ -65,6 +68,21 @@ def allowed_ranges() -> list[IPv4Network]:
             with contextlib.suppress(ValueError):  # a range of IPv6
                 ranges.append(IPv4Network(word, strict=False))
     return ranges
+
+
+def require_no_clash_with_kvm(output: str) -> None:
+    """Raise if the output of a failed command shows that KVM has kept a VM from starting."""
+    for error, module in _KVM_MODULE_BY_ERROR.items():
+        if error in output:
+            # Not kvm.enable_virt_at_load=0, which breaks newer VirtualBoxes (their issue 711).
+            raise MissingPrerequisite(
+                "VirtualBox cannot start a VM, since KVM holds the processor's virtualization",
+                evidence=[f"VirtualBox reports {error}"],
+                todo=[
+                    f"stop your VMs in KVM, and unload it until the next boot: sudo rmmod {module}",
+                    "or create the cluster in KVM, with libvirt: set vm.driver to kvm",
+                ],
+            )
 
 
 class VBox:
@@ -164,6 +182,7 @@ class VBox:
     def _vboxmanage(self, *arguments: str, timeout: float = _TIMEOUT_SECONDS) -> shell.Result:
         result = self._run(["VBoxManage", "--nologo", *arguments], check=False, timeout=timeout)
         if result.status != 0:
+            require_no_clash_with_kvm(result.stderr)
             messages = result.stderr.strip().splitlines()
             if any(sign in result.stderr for sign in _NO_SUCH_VM):
                 raise NotFound("there is no such VM", evidence=messages)

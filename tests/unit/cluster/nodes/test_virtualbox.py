@@ -1,13 +1,15 @@
 """What VirtualBox is asked and told: held to its manual, as no VirtualBox is at hand."""
 
+import os
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from kubedrill.cluster.nodes.vagrant.hypervisor import Verb
+from kubedrill.cluster.nodes.vagrant.vagrant_cli import Machines
 from kubedrill.cluster.nodes.vagrant.virtualbox import VBox
-from kubedrill.system.errors import KubedrillError, NotFound
+from kubedrill.system.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.system.shell import Result
 
 INFO = """name="kubedrill-x"
@@ -109,3 +111,30 @@ def test_a_restored_disk_is_attached_before_the_old_one_is_deleted() -> None:
         "closemedium disk /saved/x.disk",
         "closemedium disk /vms/x/box-disk001.vmdk --delete",
     )
+
+
+@pytest.mark.parametrize(
+    ("code", "module"),
+    [("VERR_VMX_IN_VMX_ROOT_MODE", "kvm_intel"), ("VERR_SVM_IN_USE", "kvm_amd")],
+)
+class TestBesideKvm:
+    def test_a_start_names_the_module(self, code: str, module: str) -> None:
+        refusal = Result(1, "", f"VBoxManage: error: recompile your kernel and reboot ({code})")
+        with pytest.raises(MissingPrerequisite, match=f"(?s)KVM holds.*rmmod {module}"):
+            VBox(Manage(failing=refusal).run).act("start", "kubedrill-x")
+
+    def test_a_creation_names_the_module_and_a_later_failure_does_not(
+        self, code: str, module: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        vagrant = tmp_path / "vagrant"
+        vagrant.write_text('#!/bin/sh\necho "Stderr: $REFUSAL" >&2; exit 1\n')
+        vagrant.chmod(0o755)
+        monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+        machines = Machines(tmp_path, "virtualbox")
+
+        monkeypatch.setenv("REFUSAL", code)
+        with pytest.raises(MissingPrerequisite, match=f"(?s)KVM holds.*rmmod {module}"):
+            machines.up("node")
+        monkeypatch.setenv("REFUSAL", "VERR_DISK_FULL")
+        with pytest.raises(KubedrillError, match=r"(?s)node was not made.*VERR_DISK_FULL"):
+            machines.up("node")
