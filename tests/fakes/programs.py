@@ -61,7 +61,7 @@ kubeadm version --output=
 kubectl --kubeconfig= --namespace= --request-timeout= --server= -n=
 kubectl annotate --overwrite
 kubectl api-resources --namespaced --output= --verbs=
-kubectl apply --filename= --validate= -f=
+kubectl apply --filename= --force-conflicts --server-side --validate= -f=
 kubectl cordon
 kubectl auth whoami -o=
 kubectl create --dry-run= --validate= -f= -o=

@@ -180,7 +180,7 @@ class FileCheck:
             inputs = {
                 "url": request.watching.services,
                 "apply": request.application and (request.application, request.watching),
-                "setting": (spec.network, spec.kubernetes),
+                "setting": (spec.network, spec.kubernetes, spec.needs_confinement),
                 "runbook": request.runbook and (request.runbook, drill.name, nodes),
             }
             for flag, flag_input in inputs.items():

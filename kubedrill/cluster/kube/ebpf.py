@@ -2,10 +2,41 @@
 
 from collections.abc import Collection, Sequence
 
+from kubedrill.cluster.kube import plugins
+from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.nodes.base import KUBERNETES_ROLES, Node
 
 # Each of them creates a network device on every node.
-_PLUGIN_BY_DEVICE = {"cilium_host": "Cilium", "bpfin.cali": "Calico"}
+_PLUGIN_BY_DEVICE = {"cilium_host": plugins.CILIUM, "bpfin.cali": plugins.CALICO}
+# Calico's own parser of settings takes each of these words for "true".
+_TRUE_WORDS = ("true", "1", "yes", "y", "t")
+
+
+def predict_plugin(objects: Sequence[Object]) -> str:
+    """Return the plugin that will forward with eBPF, given its objects; '' if there is none."""
+    daemon_sets = [item for item in objects if item["kind"] == "DaemonSet"]
+    agents = [item["metadata"].get("name", "") for item in filter(plugins.is_agent, daemon_sets)]
+    if plugins.identify_plugin(agents) == plugins.CILIUM:
+        return plugins.CILIUM
+    return plugins.CALICO if any(map(_enables_calicos_ebpf, objects)) else ""
+
+
+def _enables_calicos_ebpf(item: Object) -> bool:
+    match item:
+        case {"kind": "Installation", "spec": {"calicoNetwork": {"linuxDataplane": "BPF"}}}:
+            return True
+        case {"kind": "FelixConfiguration", "spec": {"bpfEnabled": True}}:
+            return True
+        case {"kind": "DaemonSet", "spec": {"template": {"spec": {"containers": [*containers]}}}}:
+            return any(map(_has_ebpf_variable, containers))
+    return False
+
+
+def _has_ebpf_variable(container: Object) -> bool:
+    for variable in container.get("env") or ():
+        if str(variable.get("name")).upper() == "FELIX_BPFENABLED":
+            return str(variable.get("value")).lower() in _TRUE_WORDS
+    return False
 
 
 def detect_plugin(devices: Collection[str]) -> str:

@@ -43,7 +43,7 @@ from kubedrill.cluster.operate.up_phases import (
 )
 from kubedrill.cluster.operate.user_manifests import UserManifests
 from kubedrill.system import dry_run, paths, system_errors
-from kubedrill.system.errors import Hopeless, KubedrillError
+from kubedrill.system.errors import Hopeless, InvalidSpec, KubedrillError
 from kubedrill.system.locks import lock_cluster
 from kubedrill.system.terminal.console import Reporter
 
@@ -92,7 +92,7 @@ def up(
 
     Raises:
         DataInTheWay: a node that must be replaced has the user's data. Nothing was deleted.
-        InvalidSpec: a cluster of that name exists with other settings.
+        InvalidSpec: a cluster of that name exists with other settings, or cannot be confined.
         Busy: another process is changing the cluster.
         KubedrillError: a step failed.
         dry_run.Stopped: this is a dry run, and all checks have passed. The exception has the plan.
@@ -178,6 +178,7 @@ class _UpRun:
             publishing.require_writable(self.spec.name)
         surroundings.require_usable_docker(self.platform.docker, self.spec)
         self.existing = self._examine_nodes()
+        self._require_confinable()
         images, plugin_installer = self._prepare()
         requested_spec = self.spec  # a new cluster has no exact Kubernetes version yet
         prepare_repair(provider, self.spec, self.existing, self.console)
@@ -205,6 +206,8 @@ class _UpRun:
                 has_manifests=self.user_manifests.has_any,
             ):
                 self._run_bring_up(steps, cluster, images, requested_spec)
+            if plugin_installer and not self._is_repair:
+                self._require_confined_plugin()
         bring_up_time = stopwatch.taken()
 
         cluster = self._attach()
@@ -238,6 +241,28 @@ class _UpRun:
             self.may_delete_data,
         )
         return examine(provider, self.spec, data_guard, self.platform.environment.clock)
+
+    def _require_confinable(self) -> None:
+        """Raise if this run would promise a firewall that cannot hold.
+
+        A cluster that exists can still be repaired, unless `reach` changes.
+        """
+        if not self._is_repair:
+            gaps.require_confinable(self.spec)
+        elif self.spec.reach is not None:
+            stored = record.load(self.platform.provider, self.spec.name)
+            if stored.spec.reach != self.spec.reach:
+                gaps.require_confinable(self.spec, list(self.existing.joined.values()))
+
+    def _require_confined_plugin(self) -> None:
+        """Raise if a new cluster's plugin uses eBPF, although its objects did not show that."""
+        try:
+            gaps.require_confinable(self.spec, self._attach().nodes)
+        except InvalidSpec:
+            # The cleanup would keep the nodes, since they have been ready.
+            if not self.keep_after_failure:
+                self.platform.provider.remove_cluster(self.spec.name)
+            raise
 
     def _prepare(self) -> tuple[NodeImages, PluginInstaller | None]:
         """Complete the spec, check the host, and build images. A dry run ends here.
@@ -304,7 +329,11 @@ class _UpRun:
             exit_check.require_no_source_address(self.spec, user_objects)
 
     def _require_confined_application(self, spec: ClusterSpec, nodes: Sequence[Node]) -> None:
-        """Raise if the manifests of `--apply` could leave a cluster that should confine them."""
+        """Raise if the manifests of `--apply` could leave a cluster that should confine them.
+
+        A cluster that exists may have a gap: its user can install a plugin by hand, and an earlier
+        release created any twin.
+        """
         if spec.needs_confinement and self.user_manifests.has_any:
             gaps.require_none(spec, nodes, opened=self.spec.reach or ())
 

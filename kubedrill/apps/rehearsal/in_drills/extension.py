@@ -41,7 +41,7 @@ class ApplicationExtension(Extension):
         return replace(drill, needs={**drill.needs, "reach": ()})
 
     def require_supported(self, drill: Scenario, spec: ClusterSpec) -> None:
-        # The devices of a network plugin are examined once there are nodes.
+        # `up` examines the network plugin.
         gaps.require_none(spec, (), spec.reach or ())
 
     def prepare_cluster(self, cluster: Cluster, console: Console) -> Sequence[Extension]:
@@ -49,7 +49,6 @@ class ApplicationExtension(Extension):
         with runner.setting_up(cluster, console) as lab:
             try:
                 plan = self.flags.read_plan(cluster.spec.version())
-                gaps.require_none(cluster.spec, cluster.nodes, cluster.spec.reach or ())
                 console.say("installing the application")
                 drill_site = site.prepare_for_drills(plan, cluster, console)
                 installed = installation.install_for_drills(lab, plan, drill_site)

@@ -16,6 +16,7 @@ from typing import Any
 from kubedrill.cluster.config.adapting import patches
 from kubedrill.cluster.config.network_plugin import HOW_TO_INSTALL, NetworkPlugin
 from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.firewall import gaps
 from kubedrill.cluster.kube import plugins
 from kubedrill.cluster.kube.network import API_PORT, Addresses
 from kubedrill.cluster.kube.objects import Object
@@ -104,6 +105,7 @@ class PluginSource:
                         "if it is one all the same, write `network: none`, and install it yourself"
                     ],
                 )
+            gaps.require_confinable(spec, plugin_objects=plugin.objects)
             return plugin.changes
 
     @contextlib.contextmanager

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from kubedrill.cluster.config.network_plugin import HOW_TO_INSTALL
 from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.cluster.firewall import gaps
 from kubedrill.drill.run import Scenario, extension
 from kubedrill.drill.run.extension import Extension
 from kubedrill.drill.run.fitting import pod_nodes
@@ -42,5 +43,6 @@ def predict(
     spec = drill.spec("drill")
     require_room_for_pods(drill, spec)
     require_pod_network(spec)
+    gaps.require_confinable(spec)
     extension.require_supported(drill, extensions, spec)
     return spec
