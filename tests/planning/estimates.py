@@ -143,7 +143,7 @@ TESTS: dict[str, float] = {
     "test_reboots.py": 40,
     "test_refusals.py": 10,
     "test_refused_releases.py": 4,
-    "test_confinement.py": 90,
+    "test_confinement.py": 180,
     "test_rehearse.py*planted": 240,
     "test_rehearse.py": 145,
     "test_rehearse_applications.py": 107,

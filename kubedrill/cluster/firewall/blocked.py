@@ -5,8 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
-from kubedrill.cluster.firewall.rules import Purpose
-from kubedrill.cluster.firewall.service import HOME
+from kubedrill.cluster.firewall.rules import HOME, Purpose
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.system import parallel
 

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/$1" || exit
 # The responses of outside name servers tell which host a blocked address belongs to. A host's AppArmor
 # confines /usr/bin/tcpdump even in a container, but not a copy.
 cp /usr/bin/tcpdump .
-./tcpdump -i eth0 -p -l -n -vv --immediate-mode -s 1500 'udp src port 53 and udp[14:2] > 0' 2>/dev/null |
+./tcpdump -i eth0 -p -l -n -vv --immediate-mode -s 1500 'src port 53 and (tcp or udp[14:2] > 0)' 2>/dev/null |
     grep --line-buffered -oP ' q: \KA+\? (?!\S+\.svc\.).*' >>lookups &
 
 # From 1.0.7 to 1.1.6, nft cannot monitor deletions alone: `destroy` is a keyword there. `read` ends with a status

@@ -11,14 +11,18 @@ from kubedrill.cluster.config.spec import ClusterSpec
 
 # The kernel features that the rules need, by their names in drill/faults/needs.py.
 KERNEL_NEEDS = ("nft_ct", "nft_rt")
-# pulling.sh gives it to the packets of containerd. It has no bit that kube-proxy or a plugin reads.
-_PULLING_MARK = 0x3041
+# In a node: the scripts, and a directory for each firewall.
+HOME = "/var/lib/kubedrill-firewall"
+# The traffic class that pulling.sh gives to the packets of containerd.
+_PULLING_CLASS = "6b64:0"
 DOCKER_RESOLVER = "127.0.0.11"
 # Docker's resolver listens on a random port, to which NAT leads. A query that keeps port 53 has
 # skipped NAT, and reaches only production/runbook/assets/lookout.py, if that runs.
 _LOOKOUT_QUERY = f"ip daddr {DOCKER_RESOLVER} udp dport 53"
 # The first five bits after a DNS message's ID are 0 only in a query, and not in an update.
 _DNS_QUERY = "udp dport 53 @th,80,8 & 0xf8 == 0"
+# The usual lengths of a TCP header, in words of 32 bits: without options, and with timestamps.
+_TCP_HEADER_WORDS = (5, 8)
 _IS_FIRST_PACKET = "tcp flags & (syn | ack) == syn"
 # IGMP, VRRP with the authentication AH, and plain VRRP.
 _VRRP_PROTOCOLS = "2, 51, 112"
@@ -163,11 +167,23 @@ def _list_inside_rules(spec: ClusterSpec, families: Sequence[_Family]) -> list[s
 def _list_exceptions(firewall: Firewall, opened: Sequence[IpNetwork]) -> list[str]:
     """Return the rules for the traffic that may leave the cluster."""
     rules = [f"{'ip' if net.version == 4 else 'ip6'} daddr {net} accept" for net in opened]
-    if not firewall.is_sealed:
-        rules += [f"meta mark {_PULLING_MARK:#x} accept", f"{_DNS_QUERY} accept"]
     # A load balancer's files run in the node itself.
     if firewall.purpose is Purpose.ENDPOINT:
         rules.append(f"ip saddr {firewall.spec.pod_subnet} accept")
+    if not firewall.is_sealed:
+        rules += [f"meta priority {_PULLING_CLASS} accept", *_list_lookup_rules()]
+    return rules
+
+
+def _list_lookup_rules() -> list[str]:
+    """Return the rules for DNS queries. Over TCP, they reach only the node's own name servers."""
+    rules = [f"{_DNS_QUERY} accept"]
+    for words in _TCP_HEADER_WORDS:
+        # An update is refused here, too. Over TCP, a message's length comes before its ID.
+        offset = words * 32 + 32
+        rules.append(f"tcp dport 53 tcp doff {words} @th,{offset},8 & 0xf8 != 0 return")
+    # name_servers.sh writes this file. With a pattern, it may be missing.
+    rules.append(f'include "{HOME}/name-servers*.nft"')
     return rules
 
 

@@ -7,13 +7,11 @@ from ipaddress import IPv4Network, ip_network
 from kubedrill.cluster.config import ipv6, reach
 from kubedrill.cluster.config.reach import IpNetwork
 from kubedrill.cluster.firewall import rules
-from kubedrill.cluster.firewall.rules import Firewall, Purpose
+from kubedrill.cluster.firewall.rules import HOME, Firewall, Purpose
 from kubedrill.cluster.kube.network import DESKTOP_HOST_NAME, HOST_DNS_NAME, Addresses
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.system.errors import CommandFailed, InvalidSpec, KubedrillError
 
-# In a node: the scripts, and a directory for each firewall.
-HOME = "/var/lib/kubedrill-firewall"
 _UNIT_FILE = "/etc/systemd/system/kubedrill-firewall@.service"
 # No other service starts unless the rules are loaded.
 _UNIT = f"""\
@@ -22,6 +20,7 @@ DefaultDependencies=no
 Before=sysinit.target shutdown.target
 Conflicts=shutdown.target
 [Service]
+ExecStartPre=-/bin/sh {HOME}/name_servers.sh
 ExecStartPre=nft -f {HOME}/%i/rules.nft
 ExecStartPre=-/bin/sh {HOME}/pulling.sh mark
 ExecStart=/bin/bash {HOME}/keep.sh %i
@@ -61,6 +60,7 @@ def load_once(container: Node, firewall: Firewall) -> None:
     """Confine a container that has no systemd, and never restarts."""
     path = locate_rules(firewall.purpose)
     container.write([*_list_scripts(), File(path, _render_for(container, firewall))])
+    container.run(["sh", f"{HOME}/name_servers.sh"], timeout=_SECONDS)
     container.run(["nft", "-f", path], timeout=_SECONDS)
 
 
@@ -101,7 +101,8 @@ def _start(node: Node, purpose: Purpose, ruleset: str, *, may_pull: bool) -> Non
             f"cannot start the firewall of {node.name}, so your files could reach any server",
             evidence=error.output.splitlines()[:6],
             todo=[
-                "load the kernel's modules nf_tables, nft_ct, nft_reject_inet and xt_owner",
+                "load the kernel's modules "
+                "nf_tables, nft_ct, nft_reject_inet, xt_owner and xt_CLASSIFY",
                 f"or do without the firewall: --reach {reach.ALL}",
             ],
         ) from error
@@ -109,7 +110,7 @@ def _start(node: Node, purpose: Purpose, ruleset: str, *, may_pull: bool) -> Non
 
 def _list_scripts() -> list[File]:
     files = []
-    for name in ("start.sh", "keep.sh", "list.sh", "pulling.sh"):
+    for name in ("start.sh", "keep.sh", "list.sh", "pulling.sh", "name_servers.sh"):
         script = resources.files(__package__).joinpath(name).read_text("utf-8")
         files.append(File(f"{HOME}/{name}", script))
     return files

@@ -2,6 +2,7 @@
 
 import re
 from ipaddress import IPv4Address, IPv4Network, ip_network
+from pathlib import Path
 
 import pytest
 
@@ -51,7 +52,16 @@ def test_only_a_sealed_firewall_blocks_pulls_and_lookups(
     purpose: Purpose, reach: tuple[str, ...], is_sealed: bool
 ) -> None:
     text = render(purpose, *reach)
-    assert ("meta mark" in text, "@th,80,8" in text) == (not is_sealed, not is_sealed)
+    for exception in ("meta priority", "@th,80,8", "name-servers"):
+        assert (exception in text) == (not is_sealed)
+
+
+def test_pulls_are_known_by_a_class_and_not_by_the_mark_that_plugins_read() -> None:
+    script = Path(rules.__file__).with_name("pulling.sh").read_text()
+    (traffic_class,) = re.findall(r"(?m)^class=(.*)", script)
+    text = render(Purpose.CLUSTER)
+    assert f"meta priority {traffic_class} accept" in text
+    assert " mark " not in text
 
 
 def test_opened_networks_of_both_families_are_accepted() -> None:

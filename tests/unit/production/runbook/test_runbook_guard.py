@@ -9,7 +9,7 @@ from fake_node import Call, FakeNode
 from runbook_world import RunbookWorld
 
 from kubedrill.api import RunbookCheck
-from kubedrill.cluster.firewall import service
+from kubedrill.cluster.firewall import rules
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.drill.faults.errors import FaultRefused
 from kubedrill.production.runbook import preparation
@@ -24,7 +24,7 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(runbook_world: Runboo
     guarded = []
 
     def note_guard(node: FakeNode, call: Call) -> None:
-        has_rules = f"{service.HOME}/runbook/rules.new" in node.disk
+        has_rules = f"{rules.HOME}/runbook/rules.new" in node.disk
         if "start.sh runbook" in call.line and has_rules and not cluster.docker.has_jump_host:
             guarded.append(node.name.removeprefix("lab-"))
 
