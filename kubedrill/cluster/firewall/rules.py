@@ -90,6 +90,8 @@ def render(firewall: Firewall, subnet: IPv4Network, opened: Sequence[IpNetwork])
         *_list_resolver_rules(firewall),
         *_list_inside_rules(firewall.spec, families),
         *_list_exceptions(firewall, opened),
+        # After the exceptions, which refuse updates of DNS: the host may be the name server.
+        *map(_admit_late_responses, families),
         *_list_unrecorded(firewall, families),
         "goto recording",
     ]
@@ -156,8 +158,6 @@ def _list_inside_rules(spec: ClusterSpec, families: Sequence[_Family]) -> list[s
             f"{ip} daddr {{ {family.nodes} }} accept",
             # Production may use the addresses of pods, too. Its packets would go to the gateway.
             f"{ip} daddr {family.pods} rt {ip} nexthop {{ {family.pods}, {family.nodes} }} accept",
-            # Late responses to the host's probes, and resets after a floating address has moved.
-            f"{ip} daddr {family.subnet} tcp flags & (ack | rst) != 0 accept",
         ]
         if not spec.has_flannel:
             rules.append(f"rt {ip} nexthop {{ {family.nodes} }} accept")
@@ -185,6 +185,11 @@ def _list_lookup_rules() -> list[str]:
     # name_servers.sh writes this file. With a pattern, it may be missing.
     rules.append(f'include "{HOME}/name-servers*.nft"')
     return rules
+
+
+def _admit_late_responses(family: _Family) -> str:
+    """Return the rule for responses to the host's probes, and resets after an address has moved."""
+    return f"{family.ip} daddr {family.subnet} tcp flags & (ack | rst) != 0 accept"
 
 
 def _list_unrecorded(firewall: Firewall, families: Sequence[_Family]) -> list[str]:
