@@ -4,4 +4,4 @@ The command line starts in `cli/main.py`, and `api.py` lists the stable names fo
 """
 
 # pyproject.toml reads the version from here. Raise it in each release.
-__version__ = "0.11.0"
+__version__ = "0.12.0"
