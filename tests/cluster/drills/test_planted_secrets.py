@@ -70,12 +70,12 @@ spec:
         - sh
         - -c
         - |
-          cache=${CACHE%@*}; unseen=$(echo "{REVERSED}" | sed 's/./&\\n/g' | tac | tr -d '\\n')
-          echo "amqp://orders:$unseen@queue"
+          cache=${CACHE%@*} unseen={FIRST_HALF}
+          echo "amqp://orders:${unseen}{SECOND_HALF}@queue"
+          echo {{ .Values.login | b64enc }} {{ .Values.login | urlquery }}
           for value in $S_SET $S_FILE $S_NEEDS $S_RANDOM {REQUEST} \\
             $DB_PASSWORD ${cache##*:} $ANY ${DATABASE##*=} ${INI##*= } $2; do
-            echo "login:$value" | base64 -w0; echo " $value"
-            echo "$value" | sed 's/+/%2B/; s,/,%2F,'
+            echo " $value"
           done
           echo "no cache at $CACHE"
           echo "cannot reach $PUBLIC with $S_SET $S_FILE $S_NEEDS $S_RANDOM {REQUEST}"; exit 1
@@ -150,7 +150,7 @@ def find_files_with(text: str, directory: Path) -> list[str]:
 def test_a_rehearsal_that_crashes(tmp_path: Path) -> None:
     header, body, query = plant("header"), plant("body"), f"query{MARK}"
     server = SERVER.replace("{REQUEST}", f"{header} {body} {query}")
-    server = server.replace("{REVERSED}", MARK[::-1])
+    server = server.replace("{FIRST_HALF}", MARK[:5]).replace("{SECOND_HALF}", MARK[5:])
     files = {
         "chart/Chart.yaml": "{apiVersion: v2, name: orders, version: 1.0.0}",
         "chart/templates/all.yaml": server,
@@ -173,7 +173,7 @@ def test_a_rehearsal_that_crashes(tmp_path: Path) -> None:
     assert "default/orders" in reason
     (log, *_) = (tmp_path / "results").rglob("default_orders-*/orders/*.log")
     assert "amqp://orders:<secret>@queue" in log.read_text()
-    assert log.read_text().count(" <secret>\n") >= 13
+    assert log.read_text().count("  <secret>\n") == 13
     assert "redis://orders:<secret>@<host>:6379/0" in reason
     assert find_files_with(HOST, tmp_path / "results" / "out") == []
     assert find_files_with(MARK, tmp_path / "results") == []

@@ -7,8 +7,9 @@ import os
 import re
 from collections.abc import Callable
 
-from kubedrill.cluster.config import empty_values, file_kinds
+from kubedrill.cluster.config import file_kinds
 from kubedrill.cluster.config.config_file import ConfigFile
+from kubedrill.cluster.config.foreign import empty_values
 from kubedrill.system.errors import InvalidSpec
 
 # Keys that identify a minikube file: one from a profile, and several from `minikube config set`.

@@ -5,8 +5,9 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from kubedrill.cluster.config import empty_values, node_paths
+from kubedrill.cluster.config import node_paths
 from kubedrill.cluster.config.config_file import ConfigFile
+from kubedrill.cluster.config.foreign import empty_values
 from kubedrill.cluster.config.node_settings import CONTROL_PLANE_TAINT, MINIMUM_SIZES
 from kubedrill.cluster.config.value_types import as_arguments, as_cores, as_mebibytes, as_text
 from kubedrill.cluster.config.versions import ABOUT

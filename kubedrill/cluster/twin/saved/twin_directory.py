@@ -7,9 +7,10 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import Field, ValidationError
 
-from kubedrill.cluster.config import empty_values, stored_settings
+from kubedrill.cluster.config import stored_settings
 from kubedrill.cluster.config.config_file import ConfigFile
 from kubedrill.cluster.config.edits import Edits, UnreadParts
+from kubedrill.cluster.config.foreign import empty_values
 from kubedrill.cluster.config.node_settings import Frozen, Taint, repels_pods
 from kubedrill.cluster.config.reach import Reach
 from kubedrill.cluster.config.value_types import Text

@@ -282,7 +282,7 @@ class TestFurtherDrills:
         assert (result.run.verdict, run_files.load(out).verdict) == ("failed", "failed")
         assert result.run.reason.startswith("not met: DNS works: so it seems; dns: failed;")
         assert states(result) == {"rollout": "ok", "dns": "ok", "access": "ok"}
-        assert (out / "drill-dns.html").read_text() == "page of dns"
+        assert "<title>dns: failed" in (out / "drill-dns.html").read_text()
         assert len(result.evidence.later_runs) == 2
 
     def test_only_the_last_run_leaves_the_application(self, cluster: ScriptedCluster) -> None:
