@@ -22,6 +22,7 @@ _SYNTAXES = (
     rf"(?m)^[ \t]{{0,80}}{_NAME}[ \t]+{_WORD}[ \t;\r]*$",
     rf"(?<![\w-])--{_NAME}[ \t]+{_WORD}",
     rf"<{_NAME}>(?P<bare>[^<>]+)</",
+    r"(?m)^(?P<host>[\w.-]{1,250}):\d{2,5}:[\w*-]{1,63}:[\w*-]{1,63}:",  # .pgpass
     # CREATE USER ... PASSWORD 'VALUE'
     rf"(?i)\b(?P<name>password)[ \t]+{_QUOTED}",
 )
@@ -33,6 +34,7 @@ PASSWORD_PREFIXES = (
     r"\b(?:mysql|mariadb)\w*\b.{0,200}?\s-p",
     r"\b(?:(?:redis|valkey)-cli\b.{0,200}?\s-a|snmp\w+\b.{0,200}?\s-c)[ \t]+",
     r"\bidentified by[ \t]+",
+    r"(?m:^)[\w.*-]{1,250}:(?:\d{2,5}|\*):[\w*-]{1,63}:[\w*-]{1,63}:(?=\S+(?m:$))",  # .pgpass
 )
 _PATTERNS = [
     re.compile(syntax) for syntax in (*_SYNTAXES, rf"(?i)(?:{'|'.join(PASSWORD_PREFIXES)}){_WORD}")
@@ -47,7 +49,7 @@ def find(text: str) -> Iterator[tuple[str, str]]:
     for pattern in _PATTERNS:
         for match in pattern.finditer(text):
             parts = match.groupdict("")
-            name = parts.get("name", "password")
+            name = "host" if "host" in parts else parts.get("name", "password")
             yield from ((name, value) for value in _read_value(parts))
     content = text.encode("utf-8", "surrogatepass")
     for start, end in logins.find_passwords(content):
@@ -58,6 +60,7 @@ def find(text: str) -> Iterator[tuple[str, str]]:
 
 def _read_value(parts: dict[str, str]) -> set[str]:
     written = parts.get("double") or parts.get("single") or parts.get("bare", "")
+    written = written or parts.get("host", "")
     values = {written, unquote_plus(written)}
     if parts.get("double"):
         with contextlib.suppress(ValueError):

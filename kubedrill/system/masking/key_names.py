@@ -20,6 +20,7 @@ _HOST = re.compile(r"(host ?(name)?|server|addr|address(es)?|endpoint|broker|ext
 # A key that says where a secret is, or how it is used. nginx names its backends with `_pass`.
 _ABOUT_A_SECRET = re.compile(
     r"\b(dir|file|header|id|method|mode|name|namespace|path|policy|ref|type|uri|url|user|username"
+    r"|age|duration|expiry|length|lifetime|second|size|timeout|ttl"
     r"|public key|(proxy|fastcgi|grpc|uwsgi) pass)s?$"
 )
 

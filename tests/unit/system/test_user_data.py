@@ -86,6 +86,7 @@ def test_what_only_resembles_a_login_stays(text: str) -> None:
         "app.env: \"export API_KEY='WORD'\\r\\n\"",
         """app.json: '{"db": {"password": "WORD"}}'""",
         'redis.conf: "port 6379\\nrequirepass WORD\\n"',
+        "pgpass: db.prod.example:5432:shop:shop:WORD",
         "users.xml: <user><password>WORD</password></user>",
         "init.sql: CREATE USER shop WITH PASSWORD 'WORD';",
         "dsn: https://RANDOMRANDOM@errors.example/1",
@@ -118,6 +119,7 @@ def test_a_line_of_a_file_may_have_any_password() -> None:
         'nginx.conf: "proxy_pass http://backend;\\n"',
         'start.sh: "password=\\"$(cat /run/password)\\"\\nexport AUTH=$REDIS_PASSWORD\\n"',
         "bypass: everything",
+        "TOKEN_TTL: '3600000'",
         "args: [--ask-pass, --verbose]",
     ],
 )
@@ -156,12 +158,14 @@ def test_hosts_that_an_application_is_set_to_use_are_private() -> None:
         "DATABASE_URL": f"postgres://shop:{WORD}@db1.prod.example:5432/shop",
         "CACHE": "redis://10.1.2.3:6379",
         "SMTP_HOST": "mail.prod.example",
+        "pgpass": f"pg.prod.example:5432:*:shop:{WORD}",
         "KAFKA_BROKERS": "k1.prod.example:9092,k2.prod.example:9092",
         "app.ini": "[ldap]\nserver = ldap.prod.example\n",
     }
     secret_objects.register([{"kind": "ConfigMap", "data": settings}])
     text = "db1.prod.example 10.1.2.3 mail.prod.example k2.prod.example:9092 ldap.prod.example"
     assert PRIVATE.in_text(text) == "<host> <host> <host> <host>:9092 <host>"
+    assert "pg.prod.example" in PRIVATE.list_hosts()
     assert SECRETS.in_text(text) == text
 
 

@@ -21,7 +21,13 @@ _KUBELET_ERRORS = (
 def shorten_to_one_line(lab: Lab, lines: Sequence[str]) -> str:
     """Return the end of a program's output as one short line, without secrets."""
     secret_objects.register_cluster(lab.api)
-    return SECRETS.in_text("\n".join(lines)).replace("\n", " | ")[-_MAX_QUOTE_LENGTH:]
+    masked_lines = SECRETS.in_text("\n".join(lines)).split("\n")
+    quote = " | ".join(line for line in masked_lines if line.strip())
+    if len(quote) <= _MAX_QUOTE_LENGTH:
+        return quote
+    # Begin with a whole word: half a host name would pass the mask of what is published.
+    end = quote[-_MAX_QUOTE_LENGTH:]
+    return f"... {end.partition(' ')[2] or end}"
 
 
 def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:

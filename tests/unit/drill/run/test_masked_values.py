@@ -12,9 +12,11 @@ from typing import Any
 
 import pytest
 import report_demo
+from lab_world import World
 
 from kubedrill.apps.rehearsal.install import refusals
 from kubedrill.apps.rehearsal.plan import settings
+from kubedrill.apps.rehearsal.play import quotes
 from kubedrill.cluster.manifests import objects
 from kubedrill.cluster.manifests.sources.files import ManifestFile
 from kubedrill.cluster.manifests.sources.rendering import HelmChart, list_arguments
@@ -156,6 +158,12 @@ def test_no_half_is_left_where_a_text_is_cut() -> None:
     masks.register(MARK)
     assert shorten_body(f"{'x' * 110}{MARK}".encode()).endswith("x<secret>")
     assert refusals.describe([f"{'x' * 390}{MARK}"]).endswith("x<secret>")
+
+
+def test_a_long_quote_begins_with_a_whole_word(tmp_path: Path) -> None:
+    lab = World(tmp_path).lab
+    quote = quotes.shorten_to_one_line(lab, ["db1.prod.example", "", "x" * 290])
+    assert quote == f"... | {'x' * 290}"
 
 
 def test_a_traceback_has_none() -> None:
