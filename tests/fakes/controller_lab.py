@@ -1,6 +1,6 @@
 """A `Lab` for drills of controllers. Its audit log is a list, and time passes only in waits."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
@@ -9,8 +9,9 @@ import pytest
 
 from kubedrill.cluster.kube.client import PodSnapshot
 from kubedrill.drill.judge.load import Excuse
+from kubedrill.drill.judge.requirements import with_excuse
 from kubedrill.drill.judge.verdict import Inconclusive
-from kubedrill.drill.results.run import Requirement
+from kubedrill.drill.results.run import Requirement, Window
 from kubedrill.drill.run.controllers import controller_check, leaders, workloads
 from kubedrill.drill.run.controllers.api_requests import ApiRequest
 from kubedrill.drill.run.controllers.demands import ControllerDemands
@@ -48,11 +49,9 @@ class ControllerLab:
         self.spans: list[Any] = []
         self.requirements: list[Requirement] = []
         self.say = self.note = self.messages.append
-        self.add_requirement = self.requirements.append
         self.controllers = ControllerDemands()
         self.cluster = SimpleNamespace(limit=lambda seconds: seconds)
         self.monitor = SimpleNamespace(own_services=[])
-        self.excuse = lambda _: Excuse(self.busy, "busy") if self.busy else None
         self.api = SimpleNamespace(pods=self._list_pods, items=self._list_leases)
         log = SimpleNamespace(read=self._read_log, rewind=_ignore, mark_cut=self.cuts.append)
         monkeypatch.setattr(controller_check, "AuditLog", lambda *_: log)
@@ -62,6 +61,11 @@ class ControllerLab:
         monkeypatch.setattr(controller_check.workload, "run_hello", _ignore)
         for module in (workloads, leaders):
             monkeypatch.setattr(module, "list_containers", lambda _: self.containers)
+
+    def add_requirement(self, requirement: Requirement, moments: Sequence[Window] = ()) -> None:
+        is_excused = self.busy and any(start < end for start, end in moments)
+        excuse = Excuse(self.busy, "busy") if is_excused else None
+        self.requirements.append(with_excuse(requirement, excuse))
 
     def _read_log(self) -> list[ApiRequest]:
         begun = [request for request in self.requests if request.start <= self.time]

@@ -204,6 +204,9 @@ class FakeMonitor:
     def samples(self) -> dict[str, Sequence[Sample]]:
         return {LANE.name: SAMPLES} if self.stopped else {}
 
+    def samples_so_far(self, name: str) -> Sequence[Sample]:
+        return SAMPLES[:2]
+
     def figures(self, name: str, faults: object) -> ProbeFigures:
         return self.world.figures
 

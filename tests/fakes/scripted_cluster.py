@@ -31,6 +31,7 @@ from kubedrill.drill.faults.service_down import ServiceDown
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge import outages
 from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.load import Excuse, Wait
 from kubedrill.drill.judge.verdict import Ending, Inconclusive, Unmet
 from kubedrill.drill.report import junit
 from kubedrill.drill.results import run_files
@@ -284,9 +285,11 @@ class ScriptedCluster:
         try:
             drill.body(self)
         except Unmet as error:
-            ending = Ending(str(error))
+            ending = Ending(str(error), wait=error.wait)
         except Inconclusive as error:
             ending = Ending.of(error)
+        excuse = self.ask_for_excuse(ending.wait)
+        ending = ending.with_excuse(excuse) if excuse else ending
         folder = runner.runs() / f"{next(self._numbers)}-{drill.name}"
         folder.mkdir(parents=True)
         lanes = tuple(ProbeInfo(lane, lane, 0.1, "service", "new") for lane in self._samples)
@@ -689,6 +692,10 @@ class ScriptedCluster:
             return self.expect_quietly(read, check, within=limits["within"])
         except TimedOut as error:
             raise Unmet(f"{what}: {error.evidence[0]}") from error
+
+    def ask_for_excuse(self, wait: Wait | None) -> Excuse | None:
+        """Only a test's own errors have a wait, and the host was busy during it."""
+        return wait and Excuse("the cores were full", "busy")
 
     def read(self, read: Callable) -> Any:
         return read()

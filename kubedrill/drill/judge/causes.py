@@ -3,7 +3,9 @@
 A cause is named only for periods that the recorded history covers.
 """
 
+import math
 from collections.abc import Sequence
+from typing import Protocol
 
 from kubedrill.drill.judge import failures, quorum, windows
 from kubedrill.drill.judge.quorum import Explanation
@@ -15,6 +17,16 @@ EVERY_POD = "the fault hit every pod"
 _CATCH_UP_SECONDS = 5
 
 
+class PodTimes(Protocol):
+    """When a pod was ready, and when it was being deleted."""
+
+    @property
+    def ready(self) -> tuple[Window, ...]: ...
+
+    @property
+    def stopping(self) -> Window | None: ...
+
+
 def explain(
     probe: ProbeInfo,
     outages: Sequence[Window],
@@ -23,6 +35,9 @@ def explain(
     """Return the times in which the state of the cluster made the requests of a probe fail."""
     without_pod = list_times_without_pod(probe.name, history)
     explanations = [Explanation(start, end, EVERY_POD) for start, end in without_pod]
+    pods = [pod for pod in history.pods if probe.name in pod.probes]
+    unknown = [window for window in history.pods_unknown if _may_hide_change(window, pods, history)]
+    explanations += [Explanation(*window) for window in list_times_after_last_pod(pods, unknown)]
     for node in history.nodes:
         # The probe that calls the API server of 'control-plane-1' directly is named 'cp-1'.
         if probe.name == node.replace("control-plane", "cp"):
@@ -50,6 +65,23 @@ def list_times_without_pod(probe: str, history: ClusterHistory) -> list[Window]:
         may_serve += windows.subtract(active, downtimes)
     unknown = [window for window in history.pods_unknown if _may_hide_change(window, pods, history)]
     return windows.subtract(on_dead_node, [*may_serve, *unknown])
+
+
+def list_times_after_last_pod(pods: Sequence[PodTimes], unknown: Sequence[Window]) -> list[Window]:
+    """Return the times from the end of a Service's last ready pod until another one was ready.
+
+    Only a deletion counts: a busy host can make a pod fail its readiness probe.
+    """
+    ready = windows.unite(window for pod in pods for window in pod.ready)
+    stopping = [pod.stopping for pod in pods if pod.ready and pod.stopping]
+    deletions = {start for start, _ in stopping}
+    next_starts = [*(start for start, _ in ready[1:]), math.inf]
+    without_pod = [
+        (end, next_start)
+        for (_, end), next_start in zip(ready, next_starts, strict=False)
+        if end in deletions
+    ]
+    return windows.subtract(without_pod, [*stopping, *unknown])
 
 
 def _is_on_its_node(pod: ObservedPod, moment: float) -> bool:

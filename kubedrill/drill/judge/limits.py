@@ -143,6 +143,7 @@ class LimitResult:
         unseen_seconds: the seconds without a request or, for Doubt.EARLIER, those of the earlier
             outage.
         explanation: the state of the cluster that explains a missed limit.
+        is_explained: whether the failures that the cluster's state explains suffice to miss it.
     """
 
     limit: RequestLimit
@@ -154,6 +155,7 @@ class LimitResult:
     cause: Cause = ""
     excuse: Excuse | None = None
     explanation: str = ""
+    is_explained: bool = False
 
     @property
     def state(self) -> State:
@@ -199,8 +201,23 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
             return excuse_result(result, at_least, _blame_load(observed.sent, sampling))
         result = replace(result, figure=replace(result.figure, at_least=at_least))
     if result.state == "not met":
-        return replace(result, explanation=_find_main_explanation(observed.sent, sampling))
+        explanation = _find_main_explanation(observed.sent, sampling)
+        is_explained = _is_missed_by_state(limit, samples, sampling)
+        return replace(result, explanation=explanation, is_explained=is_explained)
     return result
+
+
+def _is_missed_by_state(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> bool:
+    if not sampling.explained:
+        return False
+    explained_samples = [
+        sample
+        if sample.outcome != "ok" and _list_explanations(sample, sampling)
+        else Sample(sample.start, sample.start, "ok")
+        for sample in samples
+    ]
+    observed = _observe_window(limit, explained_samples, sampling)
+    return judge_observed(limit, observed, sampling).state == "not met"
 
 
 def _judge_as_on_idle_host(
@@ -340,7 +357,7 @@ def _find_main_explanation(sent: Sequence[Sample], sampling: Sampling) -> str:
     """Return the state of the cluster that made the most requests fail; '' if none did."""
     reasons = []
     for sample in outages.select_failed(sent):
-        reasons += _list_explanations(sample, sampling)[:1]
+        reasons += list(filter(None, _list_explanations(sample, sampling)))[:1]
     return max(dict.fromkeys(reasons), key=reasons.count, default="")
 
 

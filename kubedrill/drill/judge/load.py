@@ -37,6 +37,21 @@ Totals = Sequence[tuple[float, float]]
 
 
 @dataclass(frozen=True)
+class Wait:
+    """A time in which a run waited for something that came too late, or never.
+
+    Args:
+        limit: the seconds that it was allowed to take, if it came at `end`; 0 if it never came.
+        workloads: NAMESPACE/NAME of the workloads or pods that were awaited, if that is known.
+    """
+
+    start: float
+    end: float
+    limit: float = 0
+    workloads: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
 class Excuse:
     """Why something else than the cluster may have caused a delay or an error."""
 
@@ -103,17 +118,18 @@ class HostLoad:
         start, end = window
         return end > start and self.measure_wait(window) >= _EXPLAINING_SHARE * (end - start)
 
-    def excuse(self, window: Window, late_by: float | None = None) -> Excuse | None:
-        """Return why the host may have delayed an awaited state; None if it cannot have.
-
-        Args:
-            late_by: the seconds by which the state came late; None if it never came.
-        """
+    def excuse(self, wait: Wait) -> Excuse | None:
+        """Return why the host may have delayed an awaited state; None if it cannot have."""
         slow_nodes_excuse = self.excuse_slow_nodes()
         if slow_nodes_excuse:
             return slow_nodes_excuse
-        explains_delay = late_by is not None and self.measure_wait(window) >= late_by > 0
-        return self.blame([window]) if explains_delay or self.explains(window) else None
+        window = (wait.start, wait.end)
+        if wait.limit:
+            late_by = wait.end - wait.start - wait.limit
+            is_explained = self.measure_wait(window) >= late_by > 0
+        else:
+            is_explained = self.explains(window)
+        return self.blame([window]) if is_explained else None
 
     def excuse_slow_nodes(self) -> Excuse | None:
         """Return the excuse of nodes that are slower than real hardware; None if they are not."""

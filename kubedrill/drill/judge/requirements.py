@@ -1,4 +1,4 @@
-"""Build the requirements of a drill from its measurements, during the run or from a saved one.
+"""Build the requirements of a drill from its measurements, and mark those that cannot count.
 
 Most functions here build one kind of requirement, and are named after its condition.
 """
@@ -79,7 +79,7 @@ def judge_requests(
 def convert_result(
     result: LimitResult, figures: ProbeFigures, sampling: Sampling, when: str
 ) -> Requirement:
-    """Return the result of a limit as a requirement, with all that `read_limit` needs."""
+    """Return the result of a limit as a requirement, with the conditions of its measurement."""
     limit = result.limit
     conditions = _store_conditions(limit, sampling)
     requirement = limit_words.as_requirement(result, sampling.probe, when, conditions)
@@ -92,7 +92,7 @@ def convert_result(
 
 
 def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]:
-    """Return the keys of a rule with which a saved run can be judged again."""
+    """Return the keys of a rule that tell under which conditions its limit was judged."""
     # Saved reports have these keys, so some differ from the names of the fields.
     conditions: dict[str, Any] = {"unseen": sampling.max_pause}
     if sampling.in_a_row:
@@ -101,7 +101,8 @@ def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]
         conditions["linger"] = sampling.shutdown_seconds
     if sampling.explained:
         conditions["explained"] = [
-            [item.start, min(item.end, sampling.until), item.reason] for item in sampling.explained
+            [float(item.start), float(min(item.end, sampling.until)), item.reason]
+            for item in sampling.explained
         ]
     if limit.kind == LATENCY:
         conditions["ignores_refusals"] = limit.ignores_refusals
@@ -109,15 +110,6 @@ def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]
         conditions["fault_in_place"] = limit.fault_in_place
         conditions["probe"] = sampling.probe.kind
     return conditions
-
-
-def read_limit(requirement: Requirement) -> RequestLimit:
-    """Return the limit of a saved requirement on requests."""
-    rule = requirement.rule
-    kind = DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind
-    window = tuple(rule["between"]) if rule.get("between") else None
-    limit = RequestLimit(kind, rule.get("at_most", 0), window, rule.get("fault_in_place"))
-    return replace(limit, ignores_refusals=rule.get("ignores_refusals", True))
 
 
 def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
@@ -153,6 +145,15 @@ def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -
 def mark_undecided(requirement: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
     """Return a requirement as undecided, since the cluster is not to blame."""
     return replace(requirement, ok=False, undecided=cause, excuse=excuse)
+
+
+def mark_untested(requirement: Requirement, why_untested: str, why_unsampled: str) -> Requirement:
+    """Add an excuse to a requirement if its probe could not test it, or sent no requests."""
+    if why_untested:
+        requirement = mark_undecided(requirement, why_untested)
+    if why_unsampled and requirement.state == "undecided":
+        requirement = mark_undecided(requirement, why_unsampled)
+    return requirement
 
 
 def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
@@ -314,6 +315,11 @@ def describe_undecided(requirements: Iterable[Requirement]) -> list[str]:
             excuse = f" ({requirement.excuse})" if requirement.excuse else ""
             descriptions.append(f"{requirement.text}: {requirement.measured}{excuse}")
     return descriptions
+
+
+def is_explained_by_state(requirement: Requirement) -> bool:
+    """Return whether the failures that the cluster's own state explains suffice to miss a limit."""
+    return bool(requirement.found.get("is_explained"))
 
 
 def is_proven_failure(requirement: Requirement) -> bool:

@@ -5,15 +5,16 @@ failure is never voided.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
-from kubedrill.drill.judge.load import Excuse
+from kubedrill.drill.judge.load import Excuse, Wait
 from kubedrill.drill.judge.requirements import (
     ANSWERED,
     AWAKE,
     EXPECTATION,
     describe_undecided,
+    is_explained_by_state,
     is_proven_failure,
     mark_undecided,
     missed_expectation,
@@ -21,21 +22,36 @@ from kubedrill.drill.judge.requirements import (
 from kubedrill.drill.results.run import Cause, Overload, Requirement, Verdict
 from kubedrill.system.terminal.console import several
 
+VoidedPart = Literal["all", "samples", "unexplained", "nothing"]
 
-class Unmet(Exception):
+
+class DrillStop(Exception):
+    """Ends a drill's function early.
+
+    Args:
+        wait: the wait that has run out, if mere slowness may be the cause.
+    """
+
+    def __init__(self, reason: str = "", wait: Wait | None = None) -> None:
+        super().__init__(reason)
+        self._wait = wait
+
+    @property
+    def wait(self) -> Wait | None:
+        """Its own wait, or that of the error which it only puts into other words."""
+        cause = self.__cause__
+        return self._wait or (cause.wait if isinstance(cause, DrillStop) else None)
+
+
+class Unmet(DrillStop):
     """The cluster did not do what the drill expects, so the drill has failed."""
 
 
-class Inconclusive(Exception):
+class Inconclusive(DrillStop):
     """The run says nothing about the cluster.
 
     A precondition, the set-up, a probe or an undo has failed.
     """
-
-    def __init__(self, reason: str, excuse: Excuse | None = None) -> None:
-        super().__init__(f"{reason} ({excuse})" if excuse else reason)
-        self.cause: Cause = excuse.cause if excuse else "other"
-        self.overload: Overload = excuse.overload if excuse else ""
 
 
 class InterruptedWithResults(KeyboardInterrupt):
@@ -50,9 +66,12 @@ class Ending:
         error: why the function stopped early; '' if it ran to its end.
         untrustworthy: whether `error` says nothing about the cluster.
         late: whether `error` is an undo that only exceeded its time limit.
-        cause: for an untrustworthy error, 'busy' if the host was overloaded, or else 'other'.
+        cause: 'busy' once the judge has found that an overloaded host explains the error.
         spoils: which missed requirements an untrustworthy error voids. A failed precondition voids
             all. An unexpected error voids those based on probes, or none if sampling had ended.
+            An excused wait leaves out those that the cluster's own state explains.
+        wait: the wait that has run out, if mere slowness may have caused `error`.
+        is_after_sampling: whether `error` came when all samples were taken.
     """
 
     error: str = ""
@@ -61,19 +80,34 @@ class Ending:
     cause: Cause = "other"
     overload: Overload = ""
     is_interrupted: bool = False
-    spoils: Literal["all", "samples", "nothing"] = "all"
+    spoils: VoidedPart = "all"
+    wait: Wait | None = None
+    is_after_sampling: bool = False
 
     @classmethod
-    def of(cls, error: Inconclusive, *, late: bool = False) -> Ending:
+    def of(cls, error: Inconclusive) -> Ending:
         """Return the ending of a function that stopped with this error."""
-        return cls(
-            str(error), untrustworthy=True, late=late, cause=error.cause, overload=error.overload
-        )
+        return cls(str(error), untrustworthy=True, wait=error.wait)
+
+    def without_blame(self) -> Ending:
+        """Return the ending of a drill that could not go on, for a reason outside its test."""
+        spoils: VoidedPart = "nothing" if self.is_after_sampling else "samples"
+        return replace(self, untrustworthy=True, spoils=spoils)
+
+    def with_excuse(self, excuse: Excuse) -> Ending:
+        ending = self
+        if not self.untrustworthy:
+            spoils: VoidedPart = "nothing" if self.is_after_sampling else "unexplained"
+            ending = replace(self, untrustworthy=True, spoils=spoils)
+        error = f"{self.error} ({excuse})"
+        return replace(ending, error=error, cause=excuse.cause, overload=excuse.overload)
 
     def voids(self, requirement: Requirement) -> bool:
         """Return whether the error makes the result of a requirement unreliable."""
         if not self.untrustworthy or is_proven_failure(requirement):
             return False
+        if self.spoils == "unexplained":
+            return requirement.is_on_probe and not is_explained_by_state(requirement)
         return self.spoils == "all" or (self.spoils == "samples" and requirement.is_on_probe)
 
 
@@ -87,15 +121,20 @@ class RunDoubt:
 
     Args:
         probes: the names of the probes that cannot be trusted; None if no measurement can be.
+        wait: the wait that has run out, if mere slowness may be the reason.
+        is_on_cause: whether the samples are right, and only the cause of their failures is in
+            doubt. What the cluster's own state explains then stands.
     """
 
     reason: str
     probes: frozenset[str] | None = None
+    wait: Wait | None = None
+    is_on_cause: bool = False
 
     @classmethod
-    def of_pass(cls, reason: str) -> RunDoubt:
+    def of_pass(cls, reason: str, wait: Wait | None = None) -> RunDoubt:
         """Return a doubt that keeps the run from passing, but voids nothing."""
-        return cls(reason, frozenset())
+        return cls(reason, frozenset(), wait)
 
     @property
     def voids_nothing(self) -> bool:
@@ -104,6 +143,8 @@ class RunDoubt:
     def voids(self, requirement: Requirement) -> bool:
         """Return whether this doubt makes the result of a requirement unreliable."""
         if is_proven_failure(requirement):
+            return False
+        if self.is_on_cause and is_explained_by_state(requirement):
             return False
         if self.probes is None:
             return True

@@ -3,10 +3,11 @@
 import json
 import math
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict, is_dataclass, replace
+from dataclasses import asdict, fields, is_dataclass, replace
 from functools import cache
 from operator import attrgetter
 from pathlib import Path
+from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from pydantic import ValidationError
@@ -199,12 +200,12 @@ def _build_run(content: dict[str, Any]) -> Run:
     remarks = [note for note in notes if note != content.get("failed_requests")]
     parts = from_plain(content.pop("parts", ()))
 
-    fields: dict[str, Any] = {"remarks": remarks}
+    values: dict[str, Any] = {"remarks": remarks}
     for key, value in content.items():
         group, _, name = _ATTRIBUTES[key].rpartition(".")
-        owner = fields.setdefault(group, {}) if group else fields
+        owner = values.setdefault(group, {}) if group else values
         owner[name] = value
-    run: Run = from_json(Run, fields)
+    run: Run = from_json(Run, values)
     return replace(run, software=replace(run.software, parts=parts))
 
 
@@ -220,8 +221,12 @@ def from_json(kind: Any, value: Any) -> Any:
 def _build_converter(kind: Any) -> Callable[[Any], Any]:
     """Inspect a type only once: that takes several times as long as converting a value."""
     if isinstance(kind, type) and is_dataclass(kind):
-        fields = {name: _build_converter(hint) for name, hint in get_type_hints(kind).items()}
-        return lambda value: kind(**{name: fields[name](value[name]) for name in value})
+        parts = {name: _build_converter(hint) for name, hint in get_type_hints(kind).items()}
+        return lambda value: kind(**{name: parts[name](value[name]) for name in value})
+    if get_origin(kind) is UnionType:
+        return lambda value: value if value is None else from_json(_choose_type(kind, value), value)
+    if get_origin(kind) is frozenset:
+        return frozenset
     if get_origin(kind) is tuple:
         convert_item = _build_converter(get_args(kind)[0])
         return lambda value: tuple(map(convert_item, value))
@@ -229,6 +234,15 @@ def _build_converter(kind: Any) -> Callable[[Any], Any]:
         convert_item = _build_converter(get_args(kind)[1])
         return lambda value: {key: convert_item(value[key]) for key in value}
     return lambda value: value
+
+
+def _choose_type(union: Any, value: Any) -> Any:
+    """Return the first type of a union, or the first dataclass that has a value's keys."""
+    kinds = get_args(union)
+    for kind in filter(is_dataclass, kinds):
+        if {field.name for field in fields(kind)}.issuperset(value):
+            return kind
+    return kinds[0]
 
 
 def write_samples(samples: Iterable[Sample], directory: Path, probe: str) -> Path:

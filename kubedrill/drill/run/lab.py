@@ -32,7 +32,8 @@ from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, RequestLimit
-from kubedrill.drill.judge.verdict import Inconclusive, Unmet
+from kubedrill.drill.judge.load import Wait
+from kubedrill.drill.judge.verdict import DrillStop, Inconclusive, RunDoubt, Unmet
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.results.run import Expectation, ProbeFigures, Requirement, Restored
 from kubedrill.drill.run import timeouts, workload
@@ -367,9 +368,7 @@ class Lab:
         baseline.require_probe_pods(self)
         if has_probe_pod and any(service.inside for service in self.monitor.own_services):
             self.internal.services.require_responses()
-        baseline.require_working_probes(
-            self, self.monitor, lambda: self.internal.excuse([(began_at, self.now())])
-        )
+        baseline.require_working_probes(self, self.monitor, lambda: Wait(began_at, self.now()))
         self.moments.pause(HEARTBEAT_SECONDS)
 
     def _choose_pod_node(self, wanted: str | None) -> str:
@@ -478,20 +477,22 @@ class Lab:
             every: seconds between two reads; more on slow nodes.
 
         Raises:
-            Unmet: the check did not hold in time.
-            Inconclusive: it did not, but nothing was broken yet, the nodes are slow, or the host
-                was overloaded. Before any fault, the wait ends early if the API refuses the awaited
-                pods.
+            Unmet: the check did not hold in time. The judge may still put that down to the host.
+            Inconclusive: it did not, but nothing was broken yet. Before any fault, the wait ends
+                early if the API refuses the awaited pods.
         """
         began_at = self.now()
         # The report has a row for each call of a drill's own.
         frame = inspect.currentframe()
         caller = frame.f_back.f_globals.get("__name__", "") if frame and frame.f_back else ""
-        record = [] if caller.startswith("kubedrill.") else self.internal.expectations
+        is_drills_own = not caller.startswith("kubedrill.")
+        record = self.internal.expectations if is_drills_own else []
         try:
             state = self._waiter.expect(what, read, check, within, predicted, every)
-        except Unmet, Inconclusive:
+        except DrillStop as error:
             record.append(Expectation(what, within, None))
+            if is_drills_own:
+                self.internal.survived_waits.append(RunDoubt(str(error), wait=error.wait))
             raise
         record.append(Expectation(what, within, round(self.now() - began_at, 2)))
         return state

@@ -7,7 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from kubedrill.cluster.kube.client import Kube, PodSnapshot
-from kubedrill.drill.judge.load import Excuse, HostLoad
+from kubedrill.drill.judge.load import HostLoad
+from kubedrill.drill.judge.record import CheckedDemand, LimitDemand
 from kubedrill.drill.results.run import Requirement, Window
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
@@ -19,7 +20,7 @@ class InternalsView(Protocol):
     facts: dict[str, str]
     pause: Callable[[str], None] | None
 
-    def notice_failure(self, failure: str) -> None: ...
+    def notice_failure(self, failure: str, unrecorded: CheckedDemand | None = None) -> None: ...
 
     def expect_quietly[T](
         self, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float
@@ -29,9 +30,15 @@ class InternalsView(Protocol):
 
     def host_load(self) -> HostLoad: ...
 
-    def excuse(self, moments: Sequence[Window]) -> Excuse | None: ...
+    def add_limit(self, demand: LimitDemand) -> Requirement: ...
 
-    def add_requirement(self, requirement: Requirement, moments: Sequence[Window] = ()) -> None: ...
+    def add_requirement(
+        self,
+        requirement: Requirement,
+        moments: Sequence[Window] = (),
+        *,
+        workloads: Sequence[str] = (),
+    ) -> None: ...
 
 
 class Observer(Protocol):

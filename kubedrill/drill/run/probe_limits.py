@@ -1,14 +1,13 @@
-"""Check a drill's limits on downtime, failures and latency against the measured samples."""
+"""Record a drill's limits on downtime, failures and latency."""
 
 import contextlib
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple, Protocol
 
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import (
     causes,
-    dns_outages,
     failures,
     limits,
     recovery_limits,
@@ -17,10 +16,10 @@ from kubedrill.drill.judge import (
 from kubedrill.drill.judge.dns_outages import DNS_PROBE
 from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.drill.judge.measurement import from_stored
-from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS
 from kubedrill.drill.judge.quorum import Explanation
+from kubedrill.drill.judge.record import CheckedDemand, LimitDemand
 from kubedrill.drill.judge.recoveries import Period
-from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample, Window
+from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Requirement, Window
 from kubedrill.drill.run.observer import InternalsView
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
@@ -112,7 +111,7 @@ class ProbeLimits:
         in_a_row: int = 0,
         counts_failures: bool = False,
     ) -> float:
-        """Judge a probe against a limit, record the requirement, and return the measured value.
+        """Record a limit on a probe, and return the measured value.
 
         If the run does not have this probe, record nothing and return 0.
 
@@ -125,53 +124,26 @@ class ProbeLimits:
         require_in_order(limit.window)
         if not lab.has_probe(probe):
             return 0.0
-        figures = lab.figures(probe)
-        samples = lab.monitor.samples()
-        sampling = self._describe_sampling(probe, figures, samples, in_a_row)
-        requirement = requirements.judge_requests(limit, figures, samples[probe], sampling, when)
-        if counts_failures:
-            requirement = requirements.as_no_failure(requirement, sampling.probe.title, figures)
-        lab.internal.add_requirement(requirement)
-        return from_stored(requirement.found["measured"])
-
-    def _describe_sampling(
-        self,
-        probe: str,
-        figures: ProbeFigures,
-        samples: Mapping[str, Sequence[Sample]],
-        in_a_row: int,
-    ) -> limits.Sampling:
-        """Return the circumstances under which a probe was sampled, such as the host's load."""
-        lab = self._lab
-        load = lab.internal.host_load()
+        lab.figures(probe)  # raises if the probe has no samples
         probe_info = lab.monitor.find_probe(probe)
-        # Even a limit of 0 s tolerates a pause of this length between two requests.
-        tolerated_pause = MAX_PAUSE_SECONDS * lab.cluster.slowdown
-        fault_starts = [start for start, _ in lab.internal.windows()]
-        return requirements.describe_sampling(
-            probe_info,
-            figures,
-            max_pause=tolerated_pause,
-            in_a_row=in_a_row,
+        demand = LimitDemand(
+            probe,
+            limit,
+            when,
+            in_a_row,
+            counts_failures,
             shutdown_seconds=self.hello_linger_seconds if probe in HELLO_PROBES else 0,
-            first_fault=min(fault_starts, default=math.inf),
-            load=load,
-            explained=self._list_explanations(probe_info),
-            api_stalls=limits.list_api_stalls(samples, load),
+            traced=tuple(self._list_traced_failures(probe_info)),
+            needs_names=self._needs_names(probe_info),
         )
+        return from_stored(lab.internal.add_limit(demand).found["measured"])
 
-    def _list_explanations(self, probe: ProbeInfo) -> list[Explanation]:
-        """Return the times in which the state of the cluster made a probe's requests fail."""
-        lab = self._lab
+    def _list_traced_failures(self, probe: ProbeInfo) -> list[Explanation]:
+        """Return the times in which the drill has found the cause of a probe's failures."""
         explanations = []
         if self._never_had_pod(probe.name):
             # Missing pods explain the failures of the whole run.
             explanations.append(Explanation(0, math.inf, causes.EVERY_POD))
-        history = lab.monitor.recorder.read()
-        outages = lab.figures(probe.name).windows
-        explanations += causes.explain(probe, outages, history)
-        if self._needs_names(probe):
-            explanations += dns_outages.explain(lab.figures(DNS_PROBE).windows, history)
         explanations += self.explanations_by_probe.get(probe.name, [])
         if failures.calls_api(probe):
             explanations += self.api_explanations
@@ -222,10 +194,12 @@ class ProbeLimits:
                 result = limits.judge_limit(limit, samples, sampling)
                 if result.state == "not met":
                     what = "outage" if kind == DOWNTIME else "recovery"
-                    lab.internal.notice_failure(
+                    failure = (
                         f"{probes[name].title}: the {what} has taken longer than {at_most:g} s; "
                         f"{result.failed} requests have failed"
                     )
+                    missed = CheckedDemand(requirements.missed_expectation(failure))
+                    lab.internal.notice_failure(failure, missed)
 
     def require_recovery(
         self, probe: str, at_most: float, between: Window | None = None, when: str = ""

@@ -4,15 +4,12 @@ import contextlib
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from kubedrill.drill.judge import outages, recoveries
+from kubedrill.drill.judge import outages, recoveries, run_judge
 from kubedrill.drill.judge import requirements as rules
-from kubedrill.drill.judge.load import HostLoad, LoadLog
-from kubedrill.drill.judge.saved import SavedEvidence, is_final
-from kubedrill.drill.judge.verdict import Ending, judge
+from kubedrill.drill.judge.record import CheckedDemand, Demand, Measurements, RunRecord
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.writes import WritesCheck, lost_writes
 from kubedrill.drill.probes.write import ledger, load_found
@@ -20,29 +17,27 @@ from kubedrill.drill.report import writer
 from kubedrill.drill.results import linearizability, observed, porcupine, run_directories, run_files
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import ProbeFigures, Restored, Run, Sample, Window
+from kubedrill.drill.run import record_files
 from kubedrill.system import formats, paths
 from kubedrill.system.errors import KubedrillError
-
-# The name of the file with the host's CPU load during a run.
-LOAD_FILE = "load.json"
 
 
 def rejudge(directory: Path) -> tuple[Run, Run]:
     """Judge a saved run again, and rewrite its report. Return the old and the new run.
 
-    How the drill's function ended, and what it observed in the cluster, stay unchanged.
+    A run without a record keeps its verdict, and gets only new figures and a new page.
     """
     saved, samples = read(directory)
     with refusing_damage(directory):
-        new_run = recalculate(saved, samples, directory)
-        # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
-        # that of a rehearsal, which may come from another run's requirements.
-        if not is_final(saved) and not saved.is_rehearsal:
-            new_run = _with_new_verdict(new_run)
-        new_run = notes.note_failed_requests(new_run)
-        with paths.staging(directory, {run_files.FILE: run_files.render(new_run)}):
-            writer.write(new_run, samples, directory)
-    return saved, new_run
+        run = recalculate_figures(saved, samples)
+        record = record_files.read_record(directory)
+        if record:
+            demands = [_check_writes_again(demand, samples, directory) for demand in record.demands]
+            run = judge_record(run, replace(record, demands=tuple(demands)), samples, directory)
+        run = notes.note_failed_requests(run)
+        with paths.staging(directory, {run_files.FILE: run_files.render(run)}):
+            writer.write(run, samples, directory)
+    return saved, run
 
 
 @contextlib.contextmanager
@@ -60,28 +55,39 @@ def refusing_damage(directory: Path) -> Iterator[None]:
         ) from error
 
 
-def _with_new_verdict(old_run: Run) -> Run:
-    """Return a copy of a run with the verdict that follows from its requirements."""
-    judgement = judge(Ending(old_run.ended), old_run.requirements, [])
-    return replace(
-        old_run,
-        verdict=judgement.verdict,
-        bare_reason=judgement.reason,
-        cause=judgement.cause,
-        overload=judgement.overload,
-        lanes_in_reason=judgement.probes,
-        by_requirements=judgement.by_requirements,
+def judge_record(
+    run: Run, record: RunRecord, samples: Mapping[str, Sequence[Sample]], directory: Path
+) -> Run:
+    measured = Measurements(
+        samples,
+        find_probe={probe.name: probe for probe in run.lanes}.__getitem__,
+        find_figures={figures.lane: figures for figures in run.figures}.__getitem__,
+        first_fault=min((span.injected for span in run.faults), default=math.inf),
+        load=record_files.read_load(directory),
+        history=observed.load_strictly(directory),
+        events=run.events,
     )
+    judged_run = run_judge.judge_run(run, record, measured).run
+    if run.recorded.search and judged_run.verdict == "passed":
+        # The verdict of a search also rests on its other rounds.
+        return replace(judged_run, verdict=run.verdict, cause=run.cause)
+    return judged_run
 
 
-def save_load(load: HostLoad, directory: Path) -> None:
-    paths.write_atomically(directory / LOAD_FILE, formats.find_adapter(LoadLog).dump_json(load.log))
-
-
-def _read_load(directory: Path) -> HostLoad:
-    log = run_files.read_optional(LoadLog, directory / LOAD_FILE)
-    # Without this file, the load is unknown, and the excuses saved with the run are kept instead.
-    return HostLoad() if log is None else HostLoad(log)
+def _check_writes_again(
+    demand: Demand, samples: Mapping[str, Sequence[Sample]], directory: Path
+) -> Demand:
+    """Return a demand on writes or on their order as the saved files show it."""
+    if not isinstance(demand, CheckedDemand):
+        return demand
+    saved = demand.requirement
+    restored = Restored(**saved.rule["restored"]) if "restored" in saved.rule else None
+    if saved.kind == "writes":
+        return CheckedDemand(rules.writes(_check_writes(samples, directory, restored), restored))
+    if saved.kind == "linearizable":
+        judgement = _check_linearizability(directory, saved.found["operations"], restored)
+        return CheckedDemand(rules.linearizable(judgement, restored))
+    return demand
 
 
 def read(directory: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
@@ -96,7 +102,7 @@ def read(directory: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
         observed.load_strictly(directory)
         if run_directories.has_owner(directory):  # older runs may never have had these files
             (directory / observed.FILE).stat()
-            (directory / LOAD_FILE).stat()
+            (directory / record_files.LOAD_FILE).stat()
         counts = {figures.lane: figures.samples for figures in saved.figures}
         for probe in saved.lanes:
             count = counts.get(probe.name, 0)
@@ -106,38 +112,18 @@ def read(directory: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
     return saved, samples
 
 
-def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: Path) -> Run:
-    """Return a copy of a run with recalculated figures and requirements, but the same verdict."""
+def recalculate_figures(saved: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
     all_samples = chain.from_iterable(samples.values())
     last_response = max((sample.end for sample in all_samples), default=saved.duration)
     fault_windows = []
     for span in saved.faults:
         fault_end = last_response if span.healed is None else span.healed
         fault_windows.append((span.injected, fault_end))
-    probes = {probe.name: probe for probe in saved.lanes}
-    figures = _recalculate_figures(saved, samples, fault_windows, last_response)
-
-    first_fault = min((start for start, _ in fault_windows), default=math.inf)
-    load = _read_load(directory)
-    check_writes = partial(_check_writes, samples, directory)
-    counts = [requirement.found.get("operations", 0) for requirement in saved.requirements]
-    check_order = partial(_check_linearizability, directory, max(counts, default=0))
-    evidence = SavedEvidence(probes, samples, figures, load, first_fault, check_writes, check_order)
-    # The requirement that every probe got a response (ANSWERED) is stored only if it is missed, so
-    # it is dropped here, and derived anew below.
-    requirements = []
-    for requirement in saved.requirements:
-        if requirement.kind != rules.ANSWERED:
-            requirements.append(evidence.judge_again(requirement))
-    figures_by_title = {probes[name].title: figures[name] for name in figures}
-    response_requirement = rules.answered(figures_by_title)
-    if response_requirement:
-        requirements.append(response_requirement)
-    new_run = replace(saved, requirements=tuple(requirements), figures=tuple(figures.values()))
-    return recoveries.add_to_run(new_run, samples)
+    figures = _compute_figures(saved, samples, fault_windows, last_response)
+    return recoveries.add_to_run(replace(saved, figures=tuple(figures.values())), samples)
 
 
-def _recalculate_figures(
+def _compute_figures(
     saved: Run,
     samples: Mapping[str, Sequence[Sample]],
     fault_windows: Sequence[Window],
@@ -147,7 +133,7 @@ def _recalculate_figures(
     probes = {probe.name: probe for probe in saved.lanes}
     saved_figures = {figures.lane: figures for figures in saved.figures}
     new_figures = {}
-    for name in samples:
+    for name in dict.fromkeys(name for name in (*saved_figures, *samples) if name in samples):
         old_figures = saved_figures.get(name)
         end_of_sampling = last_response
         if old_figures is not None and old_figures.until is not None:

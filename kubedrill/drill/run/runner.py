@@ -17,10 +17,8 @@ from kubedrill.cluster.images.saved import loaded as saved_builds
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.undo import interruptions
 from kubedrill.drill.faults.undo.journal import Journal
-from kubedrill.drill.judge.verdict import (
-    INTERRUPTED,
-    Ending,
-)
+from kubedrill.drill.judge import run_judge
+from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.report import writer
 from kubedrill.drill.results import live, run_directories
@@ -309,7 +307,7 @@ def _sample_and_judge(
     stopwatch = cpu.Stopwatch(read=parts.read_cpu)
     with omitting_cluster_hints(is_cluster_temporary):
         drill_ending = _prepare_and_call(drill, caretaker, lab, watching)
-        ending, doubts = wind_down.finish(drill_ending, caretaker, lab, watching)
+        record = wind_down.finish(drill_ending, caretaker, lab, watching)
 
     trust.require_sound_run(lab, clock.jumps())
     run_record.note_limits_of_kube_proxy(lab, caretaker.plugin)
@@ -317,18 +315,23 @@ def _sample_and_judge(
     cpu_usage = stopwatch.taken()
     if cpu_usage.words:
         lab.fact("the host's CPU was", cpu_usage.words)
-    judged_run = run_record.build(drill, caretaker, lab, narrator, clock, ending, doubts)
-    invocation = RunInvocation(
-        is_cluster_temporary=is_cluster_temporary, is_cut_short=ending is INTERRUPTED
+    is_cut_short = record.ending.is_interrupted and record.ending.untrustworthy
+    invocation = RunInvocation(is_cluster_temporary=is_cluster_temporary, is_cut_short=is_cut_short)
+    unjudged_run = run_record.build(drill, caretaker, lab, narrator, clock)
+    record = replace(record, demands=tuple(lab.internal.demands))
+    # The judge gets just what is saved for `report --again`.
+    measured = replace(lab.internal.read_measurements(), events=unjudged_run.events)
+    judged = run_judge.judge_run(replace(unjudged_run, invocation=invocation), record, measured)
+    keep = partial(
+        run_record.save, caretaker, lab, parts.pages, directory, cpu_usage, record, measured
     )
-    judged_run = replace(judged_run, invocation=invocation)
-    keep = partial(run_record.save, caretaker, lab, parts.pages, directory, cpu_usage)
-    ending = replace(ending, is_interrupted=drill_ending.is_interrupted or ending.is_interrupted)
-    reasons = tuple(doubt.reason for doubt in doubts)
-    pass_doubts = tuple(doubt.reason for doubt in doubts if doubt.voids_nothing)
+    is_interrupted = drill_ending.is_interrupted or judged.ending.is_interrupted
+    ending = replace(judged.ending, is_interrupted=is_interrupted)
+    reasons = tuple(doubt.reason for doubt in judged.doubts)
+    pass_doubts = tuple(doubt.reason for doubt in judged.doubts if doubt.voids_nothing)
     samples = lab.monitor.samples()
     blocked = tuple(lab.internal.blocked_targets or ())
-    return Measured(judged_run, directory, samples, ending, reasons, keep, pass_doubts, blocked)
+    return Measured(judged.run, directory, samples, ending, reasons, keep, pass_doubts, blocked)
 
 
 def _prepare_and_call(

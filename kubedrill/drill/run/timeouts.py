@@ -3,13 +3,26 @@
 import re
 
 from kubedrill.cluster.kube import client
+from kubedrill.cluster.operate.membership.drain import DrainFailed
 from kubedrill.drill.judge import failures
+from kubedrill.drill.judge.load import Wait
+from kubedrill.drill.judge.verdict import DrillStop
 from kubedrill.system.errors import CommandFailed, KubedrillError, NoAnswer, TimedOut
 
 # How kubectl, etcdctl, curl and the API say that their own time limit has passed.
 _TIMED_OUT = re.compile(
     r"timed out|i/o timeout|handshake timeout|deadline exceeded|time allotted|Timeout: "
 )
+# An error does not tell since when it has waited. Most commands may take longer than this.
+_ASSUMED_WAIT_SECONDS = 30
+
+
+def find_wait(error: BaseException, now: float) -> Wait | None:
+    """Return the wait that an error has ended; None if more time would not have helped."""
+    if isinstance(error, DrillStop):
+        return error.wait
+    is_timeout = not error.is_hopeless if isinstance(error, DrainFailed) else ran_out_of_time(error)
+    return Wait(max(0.0, now - _ASSUMED_WAIT_SECONDS), now) if is_timeout else None
 
 
 def ran_out_of_time(error: BaseException | None) -> bool:

@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from kubedrill.cluster.kube.timers import Timers
@@ -161,7 +162,8 @@ class ComebackCheck:
         except Unmet as error:
             self.lost = last_absence.subject
             state = f"{self.limit:g} s after the last fault: {last_absence.state}"
-            raise Unmet(f"{self.lost} never came back; {state}") from error
+            wait = error.wait and replace(error.wait, workloads=(self.lost,))
+            raise Unmet(f"{self.lost} never came back; {state}", wait) from error
 
     def require(self) -> None:
         """End the sampling, and require that no write was lost, and that the user's limits held."""

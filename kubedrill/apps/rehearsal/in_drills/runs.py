@@ -47,11 +47,7 @@ class FailedInstallation(Extension):
     def adapt_drill(self, drill: Scenario) -> Scenario:
         def body(lab: Lab) -> None:
             lab.note(_KEYS_NOTE)
-            ending = Inconclusive(f"the application did not start: {self.error}")
-            if isinstance(self.error, Inconclusive):
-                ending.cause = self.error.cause
-                ending.overload = self.error.overload
-            raise ending
+            raise Inconclusive(f"the application did not start: {self.error}")
 
         return _with_body(drill, body)
 

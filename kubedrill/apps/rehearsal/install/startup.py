@@ -162,6 +162,8 @@ class Startup:
         try:
             yield
         except (_StartAbandoned, Unmet) as error:
+            if isinstance(error, Unmet) and self._is_host_to_blame(error):
+                raise
             if self._excuse:
                 has_crashed = isinstance(error, _StartAbandoned) and error.is_own_fault
                 error_class = self._crash_error if has_crashed else Inconclusive
@@ -192,10 +194,13 @@ class Startup:
                 is_own_fault = bool(unhealthy_pods) or any(map(_shows_broken_server, counts))
                 text = f"{error} ({failures.describe(counts)})" if counts else str(error)
                 # An overloaded host already explains the failure.
-                if isinstance(error, Inconclusive) and error.cause == "busy" and not is_own_fault:
+                if self._is_host_to_blame(error) and not is_own_fault:
                     raise
                 text = self._with_logs(text, unhealthy_pods)
                 raise _StartAbandoned(text, is_own_fault=is_own_fault) from error
+
+    def _is_host_to_blame(self, error: Unmet | Inconclusive) -> bool:
+        return bool(self._lab.internal.ask_for_excuse(error.wait))
 
     def _await_check(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
         """Poll until `check` passes. On a timeout, raise with the pods' logs and failed probes."""
@@ -214,8 +219,7 @@ class Startup:
                 raise
             except (Inconclusive, Unmet) as error:
                 # An overloaded host explains a timeout, but no refusal.
-                is_busy = isinstance(error, Inconclusive) and error.cause == "busy"
-                if is_busy and not readiness.is_refused(
+                if self._is_host_to_blame(error) and not readiness.is_refused(
                     self._lab.read(self._application.inventory)
                 ):
                     raise

@@ -16,8 +16,8 @@ from kubedrill.apps.rehearsal.evidence import (
 )
 from kubedrill.apps.rehearsal.judge import dependencies, limits
 from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow, RequestSeries, count_failures
+from kubedrill.drill.judge import causes, recoveries
 from kubedrill.drill.judge import limits as judge
-from kubedrill.drill.judge import recoveries
 from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY, RECOVERY_TIME, Doubt, RequestLimit
 from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS, is_within
 from kubedrill.drill.judge.quorum import Explanation
@@ -68,6 +68,9 @@ class RowJudge:
         # pods (it is "wiped"), every request must fail.
         self._times_with_dead_pods: list[Window] = []
         self._times_without_pods = list(self._conditions.nodes_down.get(self.row.name, ()))
+        if self.row.kind is not RowKind.PODS:
+            unwatched = self._conditions.unwatched
+            self._times_without_pods += causes.list_times_after_last_pod(measured.pods, unwatched)
         if event.kind.nature is EventCategory.CRASH:
             for part in self.parts:
                 end = part.eviction.time if part.eviction else part.end

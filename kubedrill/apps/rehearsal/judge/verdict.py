@@ -15,7 +15,7 @@ from kubedrill.apps.rehearsal.judge.table import JudgedCell
 from kubedrill.cluster.firewall import blocked_targets
 from kubedrill.drill.judge import verdict as run_verdict
 from kubedrill.drill.judge.findings import controllers, omissions
-from kubedrill.drill.judge.requirements import AWAKE, mark_undecided
+from kubedrill.drill.judge.requirements import AWAKE, is_explained_by_state, mark_undecided
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.words.cell_sentences import CONTROLLER, SHALLOW_KINDS
@@ -299,6 +299,8 @@ def excuse_blocked_cell(judged: JudgedCell, evidence: Evidence) -> JudgedCell:
     targets = [target for target in evidence.blocked if target.since <= max(ends)]
     if cell.state != "failed" or not targets or cell.problem == EventFailure.NOT_EMPTIED:
         return judged
+    if any(is_explained_by_state(claim.requirement) for claim in judged.claims):
+        return judged
     claims = [
         claim._replace(requirement=_blame_firewall(claim.requirement)) for claim in judged.claims
     ]
@@ -342,7 +344,8 @@ def fold_firewall_note(run: Run, evidence: Evidence) -> Run:
 
 
 def _is_beyond_doubt(requirement: Requirement) -> bool:
-    return requirement.proven and requirement.rule.get("omission") != "failed-job"
+    is_proven = requirement.proven and requirement.rule.get("omission") != "failed-job"
+    return is_proven or is_explained_by_state(requirement)
 
 
 def _blame_firewall(requirement: Requirement) -> Requirement:

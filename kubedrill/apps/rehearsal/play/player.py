@@ -49,6 +49,7 @@ from kubedrill.drill.run.controllers import audit_switch, workloads
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.measure import duration
 from kubedrill.drill.run.probe_limits import UserLimit
+from kubedrill.drill.run.running import drill_call
 from kubedrill.drill.run.sampling.monitor import Monitor
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
@@ -323,6 +324,8 @@ def _play_parts(
             needs.describe_lacks(error.lacks), may_be_left_out=is_harmless
         ) from error
     except Unmet as error:
+        if lab.internal.ask_for_excuse(error.wait):
+            raise
         failure = error
     is_planned = event.kind.nature is EventCategory.PLANNED
     _await_late_effects(lab, application, may_drop_work=bool(parts) and is_planned)
@@ -410,7 +413,7 @@ def _play_drill(
     helper_node = _find_exposed_helper_node(lab, application)
     start = lab.now()
     lab.internal.services.is_rehearsal = True
-    drill.body(lab)
+    drill_call.reject_false_result(drill.body(lab))
     _omit_unmeasured_controllers(lab)
     probes = {probe.probe_name for probe in application.rows.probe_pod_requests.values()}
     if probes and probes.isdisjoint(lab.monitor.samples()):

@@ -25,6 +25,10 @@ class NotRecovered(Unmet):
         self.rows = tuple(rows)
         self.harms = tuple(harms)
 
+    @property
+    def wait(self) -> None:
+        """None, since the cells of the event have their own excuses."""
+
 
 class EventNotPlayable(Exception):
     """The event cannot run in this cluster. None of its faults is in place.

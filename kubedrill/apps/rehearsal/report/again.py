@@ -34,10 +34,10 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
     if missing and evidence.played.events:
         raise KubedrillError(problem, evidence=[f"the samples of {missing[0]} are missing"])
     with rejudge.refusing_damage(directory):
-        # Drop the requirements of the table's cells, which are made again. Keep those of a drill
-        # that `--event` added, and recalculate them.
+        # Drop the requirements of the table's cells, which are made again. Those of a drill that
+        # `--event` added stay.
         drill_requirements = tuple(filterfalse(table.belongs_to_cell, saved.requirements))
         run = replace(saved, requirements=drill_requirements)
-        run = verdict.judge(rejudge.recalculate(run, samples, directory), samples, evidence)
+        run = verdict.judge(rejudge.recalculate_figures(run, samples), samples, evidence)
         result_files.write(result_files.RehearsalResult(run, samples, evidence, directory))
     return saved, run

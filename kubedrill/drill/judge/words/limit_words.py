@@ -46,7 +46,7 @@ def as_requirement(
 
     Args:
         when: names the period of the run to which the limit applies; may be ''.
-        conditions: further keys for the requirement's `rule`, which is used to judge it again.
+        conditions: further keys for the requirement's `rule`.
     """
     limit = result.limit
     if limit.window and not when:
@@ -91,6 +91,8 @@ def _collect_values(result: LimitResult) -> dict[str, Any]:
     }
     if result.explanation:
         values["explanation"] = result.explanation
+    if result.is_explained:
+        values["is_explained"] = True
     if result.excuse and result.excuse.overload:
         values["overload"] = result.excuse.overload
     return values

@@ -7,7 +7,8 @@ from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.kube.client import Kube, PodSnapshot
 from kubedrill.cluster.kube.network import API_PORT
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.judge.load import Excuse
+from kubedrill.drill.judge import failures
+from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.probes import manifest as probe_manifest
 from kubedrill.drill.run import workload
@@ -92,12 +93,9 @@ def require_probe_pods(lab: Observer) -> None:
 
 
 def require_working_probes(
-    lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excuse | None]
+    lab: Observer, monitor: Monitor, measure_wait: Callable[[], Wait]
 ) -> None:
     """Require that every probe succeeds at the end of the baseline.
-
-    Args:
-        find_excuse: returns an overload of the host that may explain a failing probe, or None.
 
     Raises:
         Inconclusive: the cluster does not work even before any fault.
@@ -117,15 +115,17 @@ def require_working_probes(
         # The probes have recovered just after the timeout.
         if not failing_probes:
             return
-        excuse = find_excuse()
-        # An overload from outside (a CPU limit, or other programs) can excuse any failing probe.
-        # Load from the nodes' own work cannot excuse a probe that has never succeeded.
-        is_outside_load = excuse is not None and excuse.overload in ("limit", "others")
-        have_all_worked = all(monitor.has_worked(name) for name in failing_probes)
-        if not is_outside_load and not have_all_worked:
-            excuse = None
         reason = f"before any fault, all requests failed on: {', '.join(failing_probes)}"
-        raise Inconclusive(reason, excuse) from error
+        may_be_slowness = all(_may_be_slow(monitor, name) for name in failing_probes)
+        raise Inconclusive(reason, measure_wait() if may_be_slowness else None) from error
+
+
+def _may_be_slow(monitor: Monitor, probe: str) -> bool:
+    """Return whether a failing probe has worked before, or only runs out of time."""
+    if monitor.has_worked(probe):
+        return True
+    newest = monitor.samples_so_far(probe)[-1:]
+    return all(failures.is_timeout(monitor.find_probe(probe), sample) for sample in newest)
 
 
 def create_api_clients(lab: Observer, cluster: Cluster) -> dict[str, Kube]:

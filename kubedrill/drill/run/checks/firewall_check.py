@@ -27,14 +27,13 @@ def record(lab: Lab, purpose: Purpose) -> None:
         lab.note(blocked_targets.describe(lab.internal.blocked_targets))
 
 
-def list_doubts(lab: Lab) -> list[RunDoubt]:
-    """Return a doubt if a Service of the user's has missed a limit in a cluster that blocked it."""
-    spec = lab.cluster.spec
+def find_doubt(lab: Lab) -> RunDoubt | None:
+    """Return a doubt on the limits of the user's Services, if the firewall has blocked traffic."""
     # A rehearsal in the user's cluster has recorded its own firewall, which sees each packet first.
-    if lab.internal.blocked_targets is None and spec.has_firewall:
+    if lab.internal.blocked_targets is None and lab.cluster.spec.has_firewall:
         record(lab, Purpose.CLUSTER)
+    if not lab.internal.blocked_targets:
+        return None
     probes = frozenset(service.probe_name for service in lab.monitor.own_services)
-    missed = [item for item in lab.requirements if item.state == "not met"]
-    if lab.internal.blocked_targets and any(item.rule.get("lane") in probes for item in missed):
-        return [RunDoubt(blocked_targets.describe_briefly(lab.internal.blocked_targets), probes)]
-    return []
+    reason = blocked_targets.describe_briefly(lab.internal.blocked_targets)
+    return RunDoubt(reason, probes, is_on_cause=True)

@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.findings.controllers import (
     ControllerRow,
@@ -284,7 +283,7 @@ class ControllerCheck:
         return restarts
 
     def _require(self, observation: Observation) -> None:
-        """Add the requirement for an observation, with an excuse if the host was too busy.
+        """Add the requirement for an observation, with the time in which it may have been delayed.
 
         A busy host may make a controller late, or cost it a Lease. But it never keeps a
         controller from watching again.
@@ -295,14 +294,9 @@ class ControllerCheck:
             isinstance(observation, ControllerRow | ReactionTime) and observation.after
         )
         may_be_late = has_recovery_time or isinstance(observation, RestartCount)
-        if requirement.state == "not met":
-            excuse = (
-                lab.internal.excuse([self._recovery_window])
-                if may_be_late
-                else lab.internal.too_slow()
-            )
-            requirement = rules.with_excuse(requirement, excuse)
-        lab.internal.add_requirement(requirement)
+        # Slow nodes explain even a wait of no length.
+        delay = self._recovery_window if may_be_late else (lab.now(), lab.now())
+        lab.internal.add_requirement(requirement, [delay] if requirement.state == "not met" else ())
 
 
 def _require_no_effect_yet(timer: ReactionTimer) -> None:

@@ -126,7 +126,9 @@ def _notice_failures(
     """Give `--pause-on-failure` its last chance before the fault is undone."""
     if not lab.internal.pause:
         return
-    if isinstance(error, Unmet | Inconclusive | DrainFailed):
+    if isinstance(error, Unmet | DrainFailed):
+        lab.internal.notice_failure(str(error), lab.internal.describe_failure(error))
+    elif isinstance(error, Inconclusive):
         lab.internal.notice_failure(str(error))
     if error:
         return

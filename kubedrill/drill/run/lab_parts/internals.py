@@ -1,27 +1,32 @@
 """The part of `Lab` that only kubedrill's own code uses: `lab.internal`."""
 
-from collections.abc import Callable, Mapping, Sequence
+import math
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.cluster.nodes.base import ClusterNodes
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.judge import failures, outages
+from kubedrill.drill.judge import excuses, run_judge
 from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.drill.judge.findings.omissions import DrillClaim
-from kubedrill.drill.judge.limits import Doubt
-from kubedrill.drill.judge.load import Excuse, HostLoad
+from kubedrill.drill.judge.load import Excuse, HostLoad, Wait
+from kubedrill.drill.judge.record import CheckedDemand, Demand, LimitDemand, Measurements
+from kubedrill.drill.judge.verdict import RunDoubt
 from kubedrill.drill.results.run import (
     CutRecord,
     DrillFigure,
     Expectation,
     FaultSpan,
     Phase,
+    ProbeFigures,
     Requirement,
 )
+from kubedrill.drill.run import timeouts
 from kubedrill.drill.run.controllers.demands import ControllerDemands
 from kubedrill.drill.run.lab_parts.waiter import Waiter
 from kubedrill.drill.run.output.narrator import Narrator
@@ -31,9 +36,6 @@ from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.user_services.lab_services import Services
 from kubedrill.system import endings
 
-# For so long the API must have refused writes.
-_REFUSAL_SECONDS = 3
-
 
 class _RecordedLab(Protocol):
     """The members of `Lab` that this module uses."""
@@ -42,6 +44,8 @@ class _RecordedLab(Protocol):
     monitor: Monitor
     now: Callable[[], float]
     requirements: list[Requirement]
+
+    def figures(self, probe: str) -> ProbeFigures: ...
 
 
 class LabInternals:
@@ -53,11 +57,12 @@ class LabInternals:
         spans: when each fault was in place.
         tasks: the tasks of the user's runbook, for the report's timeline.
         omissions: at the end of the run, each is judged by the run's `claims`.
-        excuses: missed time limits for which the host may be at fault. Their requirements are
-            undecided.
+        demands: what the drill requires. `Lab.requirements` has each as it was judged at once.
+        survived_waits: as `RunRecord.survived`.
         background: the entries of `notes` that merely explain. They are printed only with
             `--verbose`.
         pause: called once, with the first failure that is known; None to go on.
+        was_stopped_at_pause: whether a signal has ended that pause.
         before_baseline: called when the drill's pods run, and nothing is broken yet.
         is_abandoned: whether a signal has ended the drill, and nothing may wait for the cluster.
         spared_node: a control plane that no fault cuts off, and so runs kubectl; '' for any.
@@ -84,6 +89,7 @@ class LabInternals:
         self.is_dns_moving = False
         self.is_abandoned = False
         self.pause: Callable[[str], None] | None = None
+        self.was_stopped_at_pause = False
         self.before_baseline: Callable[[], None] = lambda: None
         self.spared_node = ""
         self.expectations: list[Expectation] = []
@@ -96,7 +102,8 @@ class LabInternals:
         # None until a firewall's record has been read.
         self.blocked_targets: list[BlockedTarget] | None = None
         self.accepted_omissions: Sequence[str] = ()
-        self.excuses: list[str] = []
+        self.demands: list[Demand] = []
+        self.survived_waits: list[RunDoubt] = []
         self.notes: list[str] = []
         self.background: list[str] = []
         self.facts: dict[str, str] = {}
@@ -153,95 +160,102 @@ class LabInternals:
             self._lab.monitor.cores, self._lab.monitor.waits, self._lab.cluster.slowdown
         )
 
-    def too_slow(self) -> Excuse | None:
-        """Return the excuse for a time limit that slow nodes missed; None if they are not slow."""
-        return self.host_load().excuse_slow_nodes()
+    def read_measurements(self) -> Measurements:
+        """Return what has been measured so far."""
+        monitor = self._lab.monitor
+        samples = monitor.samples()
+        if not samples and "api-write" in monitor.names():
+            samples = {"api-write": monitor.samples_so_far("api-write")}
+        return Measurements(
+            samples,
+            monitor.find_probe,
+            self._lab.figures,
+            first_fault=min((span.injected for span in self.spans), default=math.inf),
+            load=self.host_load(),
+            history=monitor.recorder.read_with_changes(),
+            events=monitor.recorder.list_events(),
+        )
 
-    def excuse(
-        self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0
-    ) -> Excuse | None:
-        """Return why the host may have caused these delays; None if the cluster caused one.
-
-        Args:
-            moments: the (start, end) of each delay. By default, the whole run counts.
-            at_most: the seconds that each delay was allowed to take.
-        """
-        delays = moments or [(0.0, self._lab.now())]
-        excuse = _excuse_delays(self.host_load(), delays, at_most)
-        is_refused = bool(excuse and moments) and _end_in_refusals(delays, self._lab.monitor)
-        return None if is_refused else excuse
+    def ask_for_excuse(self, wait: Wait | None) -> Excuse | None:
+        """Ask the judge whether the host explains a wait, by the record so far."""
+        return excuses.excuse_waits([wait], self.read_measurements()) if wait else None
 
     def add_requirement(
         self,
         requirement: Requirement,
         moments: Sequence[tuple[float, float]] = (),
         at_most: float = 0,
+        *,
+        workloads: Sequence[str] = (),
     ) -> None:
-        """Record a requirement, as undecided if there is an excuse for missing it.
+        """Record a requirement that the drill has checked itself.
 
         Args:
-            moments: the (start, end) of each delay that made it fail. If the host was overloaded
-                during all of them, that is an excuse.
-            at_most: the seconds that each delay was allowed to take.
+            moments: the (start, end) of each delay that may have made it fail.
+            at_most: the seconds that a delay was allowed to take; 0 if it never ended.
+            workloads: as in `Wait`.
         """
         requirement = omissions.accept(requirement, self.accepted_omissions)
-        requirement = _mark_if_untested(
-            requirement, self.services.untested_reasons, self._lab.monitor
-        )
-        excuse = None
-        is_about_time = bool(moments) or requirement.kind == "within"
-        if not requirement.ok and is_about_time:
-            excuse = self.excuse(moments, at_most)
-        requirement = rules.with_excuse(requirement, excuse)
-        was_host_slow = requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES)
-        if excuse or was_host_slow:
-            self.excuses.append(
-                f"{requirement.text}: {requirement.measured} ({requirement.excuse})"
-            )
+        if requirement.is_on_probe:
+            reasons = self._explain_useless_samples(requirement.rule["lane"])
+            requirement = rules.mark_untested(requirement, *reasons)
+        waits = tuple(Wait(start, end, at_most, tuple(workloads)) for start, end in moments)
+        self._announce(self._add_demand(CheckedDemand(requirement, waits)))
+
+    def add_limit(self, demand: LimitDemand) -> Requirement:
+        """Record a limit on requests, and return it as the samples judge it."""
+        why_untested, why_unsampled = self._explain_useless_samples(demand.probe)
+        demand = replace(demand, why_untested=why_untested, why_unsampled=why_unsampled)
+        requirement = self._add_demand(demand)
+        self._announce(requirement)
+        return requirement
+
+    def leave_newest_limit_untested(self, reason: str) -> None:
+        demand = self.demands.pop()
+        assert isinstance(demand, LimitDemand)
+        self._lab.requirements.pop()
+        self._add_demand(replace(demand, why_untested=reason))
+
+    def add_failure(self, error: Exception) -> None:
+        """Record the error with which a drill has failed. The event log has told it already."""
+        self._add_demand(self.describe_failure(error))
+
+    def describe_failure(self, error: Exception) -> CheckedDemand:
+        wait = timeouts.find_wait(error, self._lab.now())
+        return CheckedDemand(rules.missed_expectation(str(error)), (wait,) if wait else ())
+
+    def _explain_useless_samples(self, probe: str) -> tuple[str, str]:
+        why_untested = self.services.untested_reasons.get(probe, "")
+        return why_untested, self._lab.monitor.explain_missing_requests(probe)
+
+    def _add_demand(self, demand: Demand) -> Requirement:
+        if isinstance(demand, CheckedDemand) and (demand.requirement.ok or not demand.waits):
+            requirement = demand.requirement
+        else:
+            requirement = run_judge.judge_demand(demand, self.read_measurements())
+        self.demands.append(demand)
         self._lab.requirements.append(requirement)
+        return requirement
+
+    def _announce(self, requirement: Requirement) -> None:
         self._narrator.requirement(requirement)
         if requirement.state == "not met":
             self.notice_failure(f"not met: {requirement.text}: {requirement.measured}")
 
-    def notice_failure(self, failure: str) -> None:
-        """Pause, if the user has asked for that, and this is the first failure."""
+    def notice_failure(self, failure: str, unrecorded: CheckedDemand | None = None) -> None:
+        """Pause, if the user has asked for that, and this is the first failure.
+
+        Args:
+            unrecorded: the failure, if the drill would record it only after the pause.
+        """
         pause = self.pause
         self.pause = None
-        if pause and not endings.has_signal():
+        if not pause or endings.has_signal():
+            return
+        try:
             pause(failure)
-
-
-def _excuse_delays(
-    load: HostLoad, delays: Sequence[tuple[float, float]], at_most: float
-) -> Excuse | None:
-    """Return the host's excuse for the first delay, if it has one for each of them."""
-    excuses = []
-    for start, end in delays:
-        excess = end - start - at_most if at_most else None
-        excuses.append(load.excuse((start, end), excess))
-    return excuses[0] if all(excuses) else None
-
-
-def _end_in_refusals(delays: Sequence[tuple[float, float]], monitor: Monitor) -> bool:
-    """Return whether the API was refusing all writes when one of these delays ended."""
-    writes = monitor.samples_so_far("api-write") if "api-write" in monitor.names() else ()
-    for _, end in delays:
-        last_writes = outages.select(writes, (end - _REFUSAL_SECONDS, end))
-        if last_writes and all(failures.is_refusal(write.detail) for write in last_writes):
-            return True
-    return False
-
-
-def _mark_if_untested(
-    requirement: Requirement, untested_reasons: Mapping[str, str], monitor: Monitor
-) -> Requirement:
-    """Add an excuse to a requirement if its probe could not test it, or sent no requests."""
-    probe = requirement.rule.get("lane", "")
-    untested_reason = untested_reasons.get(probe)
-    if untested_reason:
-        requirement = rules.mark_undecided(requirement, untested_reason)
-    if requirement.state == "undecided":
-        pause_reason = monitor.explain_missing_requests(probe)
-        if pause_reason:
-            requirement = rules.mark_undecided(requirement, pause_reason)
-    return requirement
+        except KeyboardInterrupt:
+            self.was_stopped_at_pause = True
+            if unrecorded:
+                self._add_demand(unrecorded)
+            raise

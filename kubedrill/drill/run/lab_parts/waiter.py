@@ -1,4 +1,4 @@
-"""Wait for the states that a drill expects, and decide what a timeout means."""
+"""Wait for the states that a drill expects, and end the drill if one does not come."""
 
 import math
 import re
@@ -12,10 +12,10 @@ from kubedrill.cluster.nodes.base import KUBERNETES_ROLES
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.perform import NoControlPlane
 from kubedrill.drill.faults.targets import NoTarget
+from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.run import timeouts
 from kubedrill.drill.run.checks import baseline
-from kubedrill.drill.run.observer import InternalsView
 from kubedrill.drill.run.output.narrator import Narrator, WaitProgress
 from kubedrill.system import live_line
 from kubedrill.system.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
@@ -40,9 +40,6 @@ class _WaitingLab(Protocol):
     now: Callable[[], float]
     patience: float
     shared: bool
-
-    @property
-    def internal(self) -> InternalsView: ...
 
 
 class Waiter:
@@ -148,25 +145,26 @@ class Waiter:
         except TimedOut as error:
             line = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
             self._narrator.detail(line, "fail", summary=f"gave up {wait_text}")
-            raise self._judge_timeout(error, began_at, is_before_faults) from error
+            raise self._build_stop(error, began_at, is_before_faults) from error
         timed_from = self.timed_from or began_at
         self._narrator.step(what, "wait", predicted, self._lab.now() - timed_from)
         return state
 
-    def _judge_timeout(
+    def _build_stop(
         self, error: TimedOut, began_at: float, is_before_faults: bool
     ) -> Unmet | Inconclusive:
         """Return the exception that ends the drill after a wait of `expect` has timed out."""
         reason = "; ".join([error.what, *error.evidence, *error.todo])
         # An overloaded host explains only slowness, and not an error that kept recurring.
         may_be_slowness = timeouts.ran_out_of_time(error) or self._lab.cluster.slowdown > 1
-        excuse = (
-            self._lab.internal.excuse([(began_at, self._lab.now())]) if may_be_slowness else None
+        workloads = tuple(
+            f"{self._lab.namespace}/{name}" for name in sorted(self.awaited_workloads)
         )
+        wait = Wait(began_at, self._lab.now(), workloads=workloads) if may_be_slowness else None
         own_pods_lack_room = bool(self.awaited_workloads) and _lacks_room(reason)
-        if not is_before_faults and not excuse and not own_pods_lack_room:
-            return Unmet(reason)
-        return Inconclusive(reason, excuse)
+        if is_before_faults or own_pods_lack_room:
+            return Inconclusive(reason, wait)
+        return Unmet(reason, wait)
 
     def _explain_missing_pods(
         self, began_at: float, is_before_faults: bool

@@ -8,7 +8,6 @@ from kubedrill.cluster.operate.membership.drain import DrainFailed
 from kubedrill.drill.faults.errors import FaultRefused, HealFailed
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME
-from kubedrill.drill.judge.requirements import missed_expectation
 from kubedrill.drill.judge.verdict import (
     INTERRUPTED,
     Ending,
@@ -25,10 +24,6 @@ from kubedrill.drill.run.user_services import production_timers
 from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.system.check_results import VacuousCheck
 from kubedrill.system.errors import KubedrillError
-
-# An overload of the host within this many seconds before an error may have caused that error. Most
-# commands may take longer.
-_OVERLOAD_LOOKBACK = 30
 
 
 def call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
@@ -56,18 +51,18 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         _claim_control_plane(drill, lab)
         for service in watching.services:
             lab.internal.services.add(service)
-        _reject_false_result(drill.body(lab))
+        reject_false_result(drill.body(lab))
     except InterruptedWithResults:
         return Ending(is_interrupted=True)
     except (Unmet, DrainFailed) as error:
         return _end_with_failure(lab, error)
     except Inconclusive as error:
-        return _end_inconclusively(lab, error) if error.cause == "busy" else Ending.of(error)
+        return Ending.of(error)
     except VacuousCheck as error:
         # A `VacuousCheck` is a mistake in the drill's code.
         return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
-        return _end_inconclusively(lab, Inconclusive(f"refused: {error}"))
+        return _end_inconclusively(lab, f"refused: {error}")
     except HealFailed as error:
         # The undo failed while Ctrl-C was being handled. The interruption must still end the
         # program.
@@ -77,13 +72,11 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         first_error = _find_error_before_undos(error)
         if isinstance(first_error, Unmet | DrainFailed):
             _end_with_failure(lab, first_error)
-        ending = _end_inconclusively(lab, Inconclusive(f"the heal failed: {error}"))
+        ending = _end_inconclusively(lab, f"the heal failed: {error}")
         return replace(ending, late=error.late)
     except KubedrillError as error:
-        excuse = (
-            lab.internal.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
-        )
-        return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
+        ending = _end_inconclusively(lab, f"the drill broke off: {error}")
+        return replace(ending, wait=timeouts.find_wait(error, lab.now()))
     return Ending()
 
 
@@ -112,14 +105,9 @@ def _check_faults_began(
 
 
 def _end_with_failure(lab: Lab, error: Unmet | DrainFailed) -> Ending:
-    """Record the error as a missed requirement, unless it is a drain that a busy host delayed."""
-    if isinstance(error, DrainFailed) and not error.is_hopeless:
-        excuse = lab.internal.excuse([_recent_window(lab)])
-        if excuse:
-            return _end_inconclusively(lab, Inconclusive(error.what, excuse))
-    # The event log has told the error already.
-    lab.requirements.append(missed_expectation(str(error)))
-    return Ending(str(error))
+    lab.internal.add_failure(error)
+    wait = timeouts.find_wait(error, lab.now())
+    return Ending(str(error), wait=wait, is_after_sampling=lab.internal.has_verified)
 
 
 def _find_error_before_undos(error: BaseException | None) -> BaseException | None:
@@ -129,19 +117,11 @@ def _find_error_before_undos(error: BaseException | None) -> BaseException | Non
     return error
 
 
-def _end_inconclusively(lab: Lab, error: Inconclusive) -> Ending:
-    """Return the ending of a drill that could not go on, for a reason outside its test.
-
-    If sampling had already ended, all results stay valid. Otherwise those from samples do not.
-    """
-    return replace(Ending.of(error), spoils="nothing" if lab.internal.has_verified else "samples")
+def _end_inconclusively(lab: Lab, reason: str) -> Ending:
+    return Ending(reason, is_after_sampling=lab.internal.has_verified).without_blame()
 
 
-def _recent_window(lab: Lab) -> tuple[float, float]:
-    return max(0.0, lab.now() - _OVERLOAD_LOOKBACK), lab.now()
-
-
-def _reject_false_result(result: object) -> None:
+def reject_false_result(result: object) -> None:
     """Raise if a drill returns False or (False, why), as if it were a check."""
     truth_value = result[0] if isinstance(result, tuple) and result else result
     if truth_value is False:

@@ -1,4 +1,4 @@
-"""Turn what a lab has collected into a judged `Run`, and save it."""
+"""Turn what a lab has collected into a `Run` that awaits its verdict, and save a judged one."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -10,23 +10,16 @@ from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.operate.health import logs
 from kubedrill.drill.judge.findings import omissions
-from kubedrill.drill.judge.verdict import (
-    INTERRUPTED,
-    Ending,
-    RunDoubt,
-    judge,
-    void_doubted,
-)
+from kubedrill.drill.judge.record import Measurements, RunRecord
 from kubedrill.drill.results import history, observed, private_hosts, run_files
 from kubedrill.drill.results.run import (
     DrillRecord,
     EndpointRecord,
-    ProbeFigures,
     Run,
     RunSoftware,
     Sample,
 )
-from kubedrill.drill.run import Scenario, rejudge
+from kubedrill.drill.run import Scenario, record_files
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.output.narrator import Narrator
@@ -54,31 +47,19 @@ def build(
     lab: Lab,
     narrator: Narrator,
     clock: RunClock,
-    ending: Ending,
-    doubts: Sequence[RunDoubt],
 ) -> Run:
-    """Judge a drill that has ended, and collect all that its report holds."""
+    """Collect all that the report of a drill holds, apart from what the judge adds."""
     cluster = caretaker.cluster
     monitor = lab.monitor
-    judgement = judge(ending, lab.requirements, doubts)
-    requirements = lab.requirements
-    # Mark the failures that rest on a doubt as undecided, so the verdict names only certain ones.
-    if judgement.verdict == "failed":
-        requirements = void_doubted(ending, requirements, doubts)
-        reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
-        for reason in reasons:
-            lab.note(f"also: {reason}")
     is_users = lab.internal.is_users_drill
     if _does_api_respond(lab):
         caretaker.register_secrets(lab)
     figures = tuple(map(lab.figures, monitor.samples()))
-    if ending is INTERRUPTED:
-        figures = tuple(map(_leave_recoveries_open, figures))
     return Run(
         drill=drill.name,
         title=drill.title,
-        verdict=judgement.verdict,
-        bare_reason=judgement.reason,
+        verdict="inconclusive",
+        bare_reason="",
         started=datetime.fromtimestamp(clock.started, UTC).isoformat(timespec="seconds"),
         duration=round(lab.now(), 1),
         cluster=caretaker.settings(),
@@ -90,15 +71,9 @@ def build(
         events=monitor.recorder.list_events(),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=figures,
-        requirements=tuple(requirements),
-        ended=ending.error,
         targets=lab.internal.targets,
         facts=lab.internal.facts,
-        cause=judgement.cause,
-        overload=judgement.overload,
-        lanes_in_reason=judgement.probes,
         remarks=tuple(lab.internal.notes),
-        by_requirements=judgement.by_requirements,
         background=tuple(lab.internal.background),
         software=RunSoftware(
             parts=cluster.parts, version=version.describe(), plugin=caretaker.plugin
@@ -124,18 +99,14 @@ def build(
     )
 
 
-def _leave_recoveries_open(figures: ProbeFigures) -> ProbeFigures:
-    """After Ctrl-C, requests that still failed might have recovered."""
-    recoveries = [replace(item, is_cut_short=item.seconds is None) for item in figures.recoveries]
-    return replace(figures, recoveries=tuple(recoveries))
-
-
 def save(
     caretaker: Caretaker,
     lab: Lab,
     pages: PageWriter,
     directory: Path,
     cpu_usage: cpu.TimeAndLoad,
+    record: RunRecord,
+    measured: Measurements,
     final_run: Run,
 ) -> None:
     """Save a run with its report and its line of history.
@@ -153,8 +124,8 @@ def save(
     # More secrets are known by now.
     logs.mask_file(directory / COMMANDS_FILE)
     private_hosts.save(directory)
-    rejudge.save_load(lab.internal.host_load(), directory)
-    observed.save(monitor.recorder.read_with_changes(), directory)
+    record_files.save(record, measured.load, directory)
+    observed.save(measured.history, directory)
     # After an error, the drill is inconclusive. So no file may have a verdict unless all have.
     with paths.staging(directory, {run_files.FILE: run_files.render(final_run)}):
         pages.write(final_run, monitor.samples(), directory)

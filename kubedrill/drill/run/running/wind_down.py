@@ -1,7 +1,6 @@
-"""Bring a cluster to rest after a drill, and collect the reasons to doubt the run."""
+"""Bring a cluster to rest after a drill, and complete the run's record."""
 
 import contextlib
-from collections.abc import Sequence
 from dataclasses import replace
 
 from kubedrill.cluster.twin.running import shape
@@ -9,10 +8,11 @@ from kubedrill.drill.faults.injection import describe_unhealed, heal
 from kubedrill.drill.faults.undo import interruptions, whole_cluster
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.load import Wait
+from kubedrill.drill.judge.record import RunRecord
 from kubedrill.drill.judge.verdict import (
     INTERRUPTED,
     Ending,
-    Inconclusive,
     RunDoubt,
 )
 from kubedrill.drill.run.caretaker import Caretaker
@@ -26,14 +26,11 @@ from kubedrill.system.errors import KubedrillError
 from kubedrill.system.terminal.console import Console
 
 
-def finish(
-    ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching
-) -> tuple[Ending, list[RunDoubt]]:
+def finish(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> RunRecord:
     """End the sampling, undo the faults that are left, and wait for a healthy cluster.
 
     Returns:
-        The ending, with an excuse if a busy host explains a late recovery; and the reasons to doubt
-        the run.
+        The record, without its demands.
     """
     if ending is not INTERRUPTED:
         with contextlib.suppress(KeyboardInterrupt):
@@ -52,18 +49,19 @@ def finish(
     if not interruptions.is_undo_needless():
         for line in describe_unhealed(journal):
             lab.note(line)
-    return INTERRUPTED, []
+    if lab.internal.was_stopped_at_pause:  # the failure was known before the signal
+        return RunRecord(ending=replace(INTERRUPTED, spoils="nothing"))
+    return RunRecord(ending=INTERRUPTED)
 
 
-def _settle(
-    ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching
-) -> tuple[Ending, list[RunDoubt]]:
+def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> RunRecord:
     monitor = lab.monitor
     monitor.stop()
     stopped_at = lab.now()
     with live_line.waiting_for("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
         health_problems = [] if lab.internal.is_judged_broken else caretaker.unhealthy(lab)
+    health_wait = None if undo_errors else Wait(stopped_at, lab.now())
     for loss in lab.internal.rollbacks.describe_losses():
         lab.note(loss)
     # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
@@ -79,22 +77,23 @@ def _settle(
     doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
     doubts += map(RunDoubt, lab.doubts)
     # These came after all measurements, so they cannot explain a failure.
-    doubts += map(RunDoubt.of_pass, [*undo_errors, *health_problems])
+    doubts += map(RunDoubt.of_pass, undo_errors)
+    doubts += [RunDoubt.of_pass(problem, health_wait) for problem in health_problems]
     # Nothing was sampled, and the drill's error is the reason.
     if doubts and ending.error and not has_sampled:
         doubts.append(RunDoubt.of_pass(ending.error))
-    has_undo_timed_out = ending.late
-    if has_undo_timed_out and not undo_errors and not health_problems:
-        ending = _excuse_late_undo(ending, lab, stopped_at)
-    elif health_problems and not undo_errors and not ending.error:
-        ending = _excuse_late_recovery(ending, lab, stopped_at, doubts)
+    if ending.late and lab.internal.spans and not undo_errors and not health_problems:
+        fault_start, _ = lab.internal.span()
+        error = f"{ending.error}; the second try worked"
+        ending = replace(ending, error=error, wait=Wait(fault_start, stopped_at))
     unused_flags = _check_user_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
     doubts += map(RunDoubt.of_pass, unused_flags)
-    doubts += firewall_check.list_doubts(lab)
+    blocked = firewall_check.find_doubt(lab)
     _judge_omissions(lab, has_finished=not ending.error)
-    return ending, doubts
+    survived = tuple(lab.internal.survived_waits)
+    return RunRecord(ending=ending, doubts=tuple(doubts), blocked=blocked, survived=survived)
 
 
 def abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
@@ -139,30 +138,6 @@ def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
         for reason in lab.monitor.doubts():
             doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
     return doubts
-
-
-def _excuse_late_undo(ending: Ending, lab: Lab, stopped_at: float) -> Ending:
-    """Excuse an undo that timed out and worked at its retry, if the host was overloaded."""
-    delays = []
-    if lab.internal.spans:
-        fault_start, _ = lab.internal.span()
-        delays.append((fault_start, stopped_at))
-    excuse = lab.internal.excuse(delays)
-    if not excuse:
-        return ending
-    late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
-    return replace(Ending.of(late_undo), spoils=ending.spoils)
-
-
-def _excuse_late_recovery(
-    ending: Ending, lab: Lab, stopped_at: float, doubts: Sequence[RunDoubt]
-) -> Ending:
-    """Excuse a cluster that is still unhealthy, if the host was overloaded: it may only be slow."""
-    excuse = lab.internal.excuse([(stopped_at, lab.now())])
-    if not excuse:
-        return ending
-    late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
-    return replace(Ending.of(late_recovery), spoils="nothing")
 
 
 def _judge_omissions(lab: Lab, *, has_finished: bool) -> None:

@@ -6,8 +6,6 @@ differently than outside clients.
 
 from collections.abc import Sequence
 
-from kubedrill.drill.judge import requirements
-from kubedrill.drill.judge.load import Excuse
 from kubedrill.drill.probes.api_from_pod import (
     PING_AFTER,
     PING_TIMEOUT,
@@ -103,16 +101,9 @@ class ControllerProbes:
                 unsteady_workers.append(name)
         measured = f"NotReady at some time: {', '.join(unsteady_workers) or 'none'}"
         requirement = Requirement("no worker becomes NotReady", measured, not unsteady_workers)
-        # If the host was overloaded after a fault, that is an excuse: a slow API delays heartbeats.
-        if unsteady_workers:
-            requirement = requirements.with_excuse(requirement, self._find_overload_after_fault())
-        self._lab.internal.add_requirement(requirement)
-
-    def _find_overload_after_fault(self) -> Excuse | None:
-        """Return the first overload of the host between the start of any fault and now."""
-        lab = self._lab
-        excuses = [lab.internal.excuse([(start, lab.now())]) for start, _ in lab.internal.windows()]
-        return next(filter(None, excuses), None)
+        # A slow API delays heartbeats.
+        after_faults = [(start, self._lab.now()) for start, _ in self._lab.internal.windows()]
+        self._lab.internal.add_requirement(requirement, after_faults)
 
     def explain(self, cause: str) -> None:
         """Note why pods saw another outage than clients outside.

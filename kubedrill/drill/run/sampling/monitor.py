@@ -10,6 +10,7 @@ from kubedrill.cluster.kube.diagnosis import refusals
 from kubedrill.cluster.nodes import speed
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import outages
+from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.recoveries import SUCCESSES_NEEDED, has_clear_ending
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.judge.writes import WritesCheck
@@ -272,8 +273,7 @@ class Monitor:
                 cost = trial.cost(speed.stretch_factor(self._cluster.slowdown))
             except TimedOut as error:
                 reason = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
-                load = wait_log.read_load(self.cores, self.waits, slowdown=1)
-                raise Inconclusive(reason, load.excuse((began_at, self._now()))) from error
+                raise Inconclusive(reason, Wait(began_at, self._now())) from error
         # A probe with kept connections or slow requests sends fewer of them, and costs little.
         pod_intervals = [probe.probe_info.interval for probe in self._list_pod_probes()]
         frequent_pod_probes = sum(seconds <= self._interval for seconds in pod_intervals)

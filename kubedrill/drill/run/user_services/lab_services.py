@@ -164,7 +164,10 @@ class Services:
                 lab.note(problem)
             else:
                 missed = Requirement("your Services get all their pods back", problem, False)
-                lab.internal.add_requirement(missed, [(began_at, lab.now())])
+                probes = {service.probe_name for service in lab.monitor.own_services}
+                history = lab.monitor.recorder.read()
+                pods = [pod.name for pod in history.pods if not probes.isdisjoint(pod.probes)]
+                lab.internal.add_requirement(missed, [(began_at, lab.now())], workloads=pods)
             return
         # If requests go on failing, the figures say so.
         with (

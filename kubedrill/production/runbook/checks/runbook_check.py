@@ -251,7 +251,7 @@ class RunbookCheck:
         failures = outages.select_failed(monitor.samples()[probe])
         excuse = add_ons.explain_failures(failures, senders)
         if excuse:
-            lab.requirements[-1] = rules.mark_undecided(requirement, excuse)
+            lab.internal.leave_newest_limit_untested(excuse)
 
     def _record_long_outages(self, probe: str, at_most: float) -> None:
         """Record each outage of a probe that was longer than `at_most` seconds as a harm."""

@@ -8,7 +8,7 @@ from scripted_cluster import Item, ScriptedCluster, application
 
 from kubedrill.apps.rehearsal.install import start_problems
 from kubedrill.drill.judge import failures
-from kubedrill.drill.judge.load import Excuse
+from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.results.run import Run
 
@@ -147,7 +147,7 @@ def test_a_quote_has_no_token_and_no_error_of_the_kubelet(
 
 def test_a_busy_host_excuses_a_late_start_even_with_crashes(cluster: ScriptedCluster) -> None:
     cluster.statuses["web"] = crashing(1)
-    cluster.expect_error = Inconclusive("not ready", Excuse("why", "busy"))
+    cluster.expect_error = Inconclusive("not ready", Wait(0, 60))
     run = rehearse(cluster, *WEB)
     assert (run.verdict, run.cause) == ("inconclusive", "busy")
 

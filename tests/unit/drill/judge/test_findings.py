@@ -49,7 +49,7 @@ def test_a_busy_host_excuses_a_miss_but_no_flaw() -> None:
 
 
 def test_a_drill_that_gave_up_on_a_busy_host_says_what_took_the_cores() -> None:
-    judged = judge(Ending.of(Inconclusive("no pod started", BUSY)), [], [])
+    judged = judge(Ending.of(Inconclusive("no pod started")).with_excuse(BUSY), [], [])
     assert (judged.cause, judged.overload) == ("busy", "others")
 
 

@@ -11,7 +11,7 @@ from rehearsed import requests
 from kubedrill.cluster.host.cpu import CpuTime
 from kubedrill.drill.judge import limits, quorum
 from kubedrill.drill.judge.limits import DOWNTIME, RequestLimit
-from kubedrill.drill.judge.load import ADVICE, HostLoad, LoadLog
+from kubedrill.drill.judge.load import ADVICE, HostLoad, LoadLog, Wait
 from kubedrill.drill.judge.measurement import Measurement, find_largest
 from kubedrill.drill.judge.quorum import Explanation, MemberStop
 from kubedrill.drill.results.run import ProbeInfo
@@ -63,7 +63,7 @@ def test_the_largest_of_some_figures_has_the_largest_bounds() -> None:
     ],
 )
 def test_the_excuse_names_who_took_the_cores(log: LoadLog, overload: str, words: str) -> None:
-    excuse = HostLoad(log).excuse((10, 20))
+    excuse = HostLoad(log).excuse(Wait(10, 20))
     assert (excuse.cause, excuse.overload) == ("busy", overload)
     assert words in excuse.reason
     assert ("other programs" in excuse.reason + ADVICE[overload]) == (overload == "others")
@@ -78,15 +78,15 @@ def test_a_request_that_earlier_load_excuses_blames_that_load() -> None:
 
 
 @pytest.mark.parametrize(
-    ("waited", "late_by", "is_excused"),
-    [(5, None, True), (4.9, None, False), (2, 2, True), (2, 2.1, False), (0, 0, False)],
+    ("waited", "limit", "is_excused"),
+    [(5, 0, True), (4.9, 0, False), (2, 8, True), (2, 7.9, False), (0, 10, False), (5, 1, False)],
 )
 def test_a_late_state_is_excused_by_as_long_a_wait(
-    waited: float, late_by: float | None, is_excused: bool
+    waited: float, limit: float, is_excused: bool
 ) -> None:
     load = HostLoad(LoadLog(cpu(), ((10, 7), (20, 7 + waited))))
-    assert bool(load.excuse((10, 20), late_by)) == is_excused
-    assert load.excuse((20, 30), late_by) is None
+    assert bool(load.excuse(Wait(10, 20, limit))) == is_excused
+    assert load.excuse(Wait(20, 30, limit)) is None
 
 
 def test_each_second_has_its_own_load() -> None:
@@ -100,8 +100,8 @@ def test_each_second_has_its_own_load() -> None:
 
 
 def test_free_cores_excuse_nothing_and_slow_nodes_any_delay() -> None:
-    assert HostLoad(LoadLog(cpu(idle=16))).excuse((10, 20)) is None
-    excuse = HostLoad(LoadLog(slowdown=2)).excuse((10, 20))
+    assert HostLoad(LoadLog(cpu(idle=16))).excuse(Wait(10, 20)) is None
+    excuse = HostLoad(LoadLog(slowdown=2)).excuse(Wait(10, 20))
     assert (excuse.cause, "2 times slower" in excuse.reason) == ("other", True)
 
 

@@ -48,7 +48,7 @@ def test_what_goes_wrong_after_a_failure_leaves_it_the_verdict_and_the_headline(
                 if "undo fails" in troubles:
                     world.broken = docker_gone
                 if "busy" in troubles:
-                    world.waited += [(0.0, 0.0), (1000.0, 1000.0)]
+                    world.waited += [(lab.now(), 0.0), (lab.now() + 1000, 1000.0)]
 
     run, _ = world.run(body)
     assert run.verdict == "failed"

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from kubedrill.drill.judge import requirements
-from kubedrill.drill.judge.saved import judge_history_again
+from kubedrill.drill.judge.load import HostLoad
+from kubedrill.drill.judge.record import CheckedDemand, RunRecord
 from kubedrill.drill.results import linearizability, porcupine, run_files
 from kubedrill.drill.results.linearizability import (
     MISSING_VALUE,
@@ -18,6 +19,7 @@ from kubedrill.drill.results.linearizability import (
     summarize_numbers,
 )
 from kubedrill.drill.results.run import Outcome, Requirement, Restored, Run
+from kubedrill.drill.run import record_files
 from kubedrill.drill.run.rejudge import rejudge
 from kubedrill.system.errors import KubedrillError
 
@@ -228,18 +230,6 @@ class TestRule:
         restored = Restored(12, 9.0)
         one = requirements.linearizable(Judgement("linearizable", "", 5, 2), restored)
         assert one.rule["restored"] == {"revision": 12, "at": 9.0}
-        asked: list[Restored | None] = []
-
-        def judge(put_back: Restored | None) -> Judgement:
-            asked.append(put_back)
-            return Judgement("not linearizable", "now", 5, 2)
-
-        again = judge_history_again(one, {}, _never, judge)
-        assert (again.ok, again.measured, asked) == (False, "now", [restored])
-
-
-def _never(restored: Restored | None) -> Any:
-    raise AssertionError("nobody asked for that")
 
 
 class TestASavedRun:
@@ -265,6 +255,7 @@ class TestASavedRun:
             requirements=(requirement,),
         )
         run_files.save(run, tmp_path)
+        record_files.save(RunRecord((CheckedDemand(requirement),)), HostLoad(), tmp_path)
         return tmp_path
 
     def test_it_is_judged_the_same_again(self, folder: Path) -> None:

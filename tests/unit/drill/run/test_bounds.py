@@ -1,6 +1,5 @@
 """Requirements are judged by the bounds of gaps: met, not met, or undecided."""
 
-import math
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -10,9 +9,7 @@ from drill_limits import require_downtime, require_no_failure
 
 from kubedrill.drill.judge import outages
 from kubedrill.drill.judge.limits import IN_A_ROW
-from kubedrill.drill.judge.load import HostLoad
 from kubedrill.drill.judge.requirements import mark_undecided, never_together, within
-from kubedrill.drill.judge.saved import SavedEvidence
 from kubedrill.drill.judge.verdict import Ending, judge
 from kubedrill.drill.results.run import ProbeInfo, Requirement, Sample
 
@@ -285,10 +282,6 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
     assert require_downtime(lane, away, 5, until=END).state == "not met"
     one = require_downtime(lane, away, 5, until=END, in_a_row=IN_A_ROW)
     assert one.state == state
-    figures = outages.compute_figures(lane, away, [(10, 20)], END)
-    saved = {lane.name: lane}, {lane.name: away}, {lane.name: figures}
-    evidence = SavedEvidence(*saved, HostLoad(), math.inf, lambda _: None, lambda _: None)
-    assert evidence.judge_again(one) == one
 
 
 def test_a_part_in_which_nobody_asked_shows_nothing() -> None:

@@ -85,9 +85,8 @@ def test_the_host_is_the_cause_only_if_it_explains_all_that_is_undecided(
 
 
 def test_an_ending_keeps_the_excuse_of_its_error() -> None:
-    error = Inconclusive("no pod", Excuse("cores were full", "busy"))
-    expected = Ending("no pod (cores were full)", untrustworthy=True, late=True, cause="busy")
-    assert Ending.of(error, late=True) == expected
+    ending = Ending.of(Inconclusive("no pod")).with_excuse(Excuse("cores were full", "busy"))
+    assert ending == Ending("no pod (cores were full)", untrustworthy=True, cause="busy")
     assert Ending.of(Inconclusive("no pod")) == Ending("no pod", untrustworthy=True, cause="other")
 
 

@@ -9,11 +9,13 @@ from typing import Any, cast
 
 import pytest
 
-from kubedrill.drill.judge import causes, outages, requirements, saved
+from kubedrill.drill.judge import causes, outages, requirements, run_judge
 from kubedrill.drill.judge.failures import REFUSED, TIMEOUT
 from kubedrill.drill.judge.limits import DOWNTIME, Doubt, RequestLimit
 from kubedrill.drill.judge.load import HostLoad, LoadLog
+from kubedrill.drill.judge.record import CheckedDemand, LimitDemand, Measurements, RunRecord
 from kubedrill.drill.judge.recoveries import Period
+from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.probes.write import save_found
 from kubedrill.drill.results import run_files
@@ -28,7 +30,7 @@ from kubedrill.drill.results.run import (
     Sample,
     Window,
 )
-from kubedrill.drill.run import rejudge
+from kubedrill.drill.run import record_files, rejudge
 from kubedrill.drill.run.probe_limits import ProbeLimits
 from kubedrill.system.errors import KubedrillError
 
@@ -63,15 +65,13 @@ class SampledLab:
 
     samples: dict[str, Sequence[Sample]]
     load: HostLoad = field(default_factory=HostLoad)
-    slowdown: float = 1
     is_without_pods: bool = False
 
     def __post_init__(self) -> None:
         self.internal = self
         self.requirements: list[Requirement] = []
-        self.add_requirement = self.requirements.append
+        self.demands: list[LimitDemand] = []
         self.has_probe = self.samples.__contains__
-        self.cluster = SimpleNamespace(slowdown=self.slowdown)
         self.monitor = SimpleNamespace(
             samples=lambda: self.samples,
             samples_so_far=self.samples.__getitem__,
@@ -85,8 +85,13 @@ class SampledLab:
     def now(self) -> float:
         return 30
 
-    def windows(self) -> list[Window]:
-        return [FAULT]
+    def add_limit(self, demand: LimitDemand) -> Requirement:
+        measured = Measurements(
+            self.samples, PROBES.__getitem__, self.figures, FAULT[0], self.load, ClusterHistory()
+        )
+        self.demands.append(demand)
+        self.requirements.append(run_judge.judge_demand(demand, measured))
+        return self.requirements[-1]
 
     def host_load(self) -> HostLoad:
         return self.load
@@ -102,18 +107,14 @@ class SampledLab:
             lanes=tuple(PROBES[name] for name in self.samples),
             figures=tuple(map(self.figures, self.samples)),
             faults=(FaultSpan("drain", "worker-1", "", *FAULT),),
-            requirements=tuple(self.requirements),
         )
 
     def judge_twice(self, probe: str, directory: Path) -> Requirement:
-        """Require that a probe was never down. Without its excuse, it must be judged alike."""
+        """Require that a probe was never down. Its saved record must be judged alike."""
         self.limits.require(probe, NEVER_DOWN)
         (first,) = self.requirements
-        rejudge.save_load(self.load, directory)
-        bare = replace(first, excuse="", undecided="", found={})
-        run = rejudge.recalculate(
-            replace(self.as_run(), requirements=(bare,)), self.samples, directory
-        )
+        store(self, directory)
+        _, run = rejudge.rejudge(directory)
         assert run.requirements == (first,)
         assert [replace(item, recoveries=()) for item in run.figures] == [*self.as_run().figures]
         return first
@@ -143,7 +144,7 @@ def test_requests_are_due_from_the_first_fault_on(tmp_path: Path) -> None:
 
 
 def test_slow_nodes_may_pause_for_longer(tmp_path: Path) -> None:
-    lab = SampledLab({"own-web": send()[:150] + send()[200:]}, slowdown=10)
+    lab = SampledLab({"own-web": send()[:150] + send()[200:]}, HostLoad(LoadLog(slowdown=10)))
     item = lab.judge_twice("own-web", tmp_path)
     assert (item.state, item.rule["when"]) == ("met", "")
 
@@ -196,39 +197,9 @@ def test_a_preview_times_the_fault_or_its_undo_and_records_nothing(
     assert (result.doubt, lab.requirements) == (Doubt.BUSY, [])
 
 
-@pytest.mark.parametrize(
-    ("doubt", "new_cause", "is_kept"),
-    [
-        ("", "", True),
-        (Doubt.BUSY, "", True),
-        (Doubt.SLOW_NODES, "", True),
-        (Doubt.LATE, "", False),
-        (Doubt.LATE, "other", True),
-    ],
-)
-def test_an_old_doubt_about_samples_ends_when_new_rules_can_decide(
-    doubt: str, new_cause: Any, is_kept: bool
-) -> None:
-    new = Requirement("never down", "2 s", False, undecided=new_cause)
-    old = replace(new, undecided="busy", excuse="why", found={"doubt": doubt} if doubt else {})
-    figures = ProbeFigures("api-read", 0, 0, 0, 0, 0, ())
-    assert saved.keep_excuse(old, new, figures) == (old if is_kept else new)
-
-
-@pytest.mark.parametrize(
-    ("cause", "ended", "is_final"),
-    [("busy", "", False), ("other", "", True), ("busy", "the reason", True)],
-)
-def test_only_a_busy_host_leaves_an_inconclusive_verdict_open(
-    cause: Any, ended: str, is_final: bool
-) -> None:
-    run = replace(RUN, verdict="inconclusive", bare_reason="the reason", cause=cause, ended=ended)
-    assert saved.is_final(run) == is_final
-
-
-def store(lab: SampledLab, run: Run, directory: Path) -> None:
-    run_files.save(run, directory)
-    rejudge.save_load(lab.load, directory)
+def store(lab: SampledLab, directory: Path, error: str = "") -> None:
+    run_files.save(lab.as_run(), directory)
+    record_files.save(RunRecord(tuple(lab.demands), Ending(error)), lab.load, directory)
     for name, samples in lab.samples.items():
         run_files.write_samples(samples, directory, name)
 
@@ -236,7 +207,7 @@ def store(lab: SampledLab, run: Run, directory: Path) -> None:
 def test_a_new_verdict_says_what_it_rests_on(tmp_path: Path) -> None:
     lab = SampledLab({"own-web": send((12, 14), failure=TIMEOUT)}, starved(10, 20))
     lab.limits.require("own-web", NEVER_DOWN)
-    store(lab, lab.as_run(), tmp_path)
+    store(lab, tmp_path)
     _, new = rejudge.rejudge(tmp_path)
     assert (new.verdict, new.cause, new.overload) == ("inconclusive", "busy", "nodes")
     assert (new.by_requirements, new.lanes_in_reason) == (True, ("own-web",))
@@ -245,7 +216,7 @@ def test_a_new_verdict_says_what_it_rests_on(tmp_path: Path) -> None:
 def test_a_drill_that_gave_up_does_not_pass_later(tmp_path: Path) -> None:
     lab = SampledLab({"own-web": send()})
     lab.limits.require("own-web", NEVER_DOWN)
-    store(lab, replace(lab.as_run(), verdict="failed", ended="no pod runs"), tmp_path)
+    store(lab, tmp_path, "no pod runs")
     assert rejudge.rejudge(tmp_path)[1].verdict == "failed"
 
 
@@ -255,9 +226,10 @@ def test_a_write_that_a_restore_took_back_is_no_loss(tmp_path: Path) -> None:
     unjudged = WritesCheck(0, (), (), 0, 0)
     required = (requirements.writes(unjudged), requirements.writes(unjudged, Restored(5, at=10)))
     probe = replace(PROBES["api-read"], name="api-write")
-    run = rejudge.recalculate(
-        replace(RUN, lanes=(probe,), requirements=required), samples, tmp_path
-    )
+    run_files.save(replace(RUN, lanes=(probe,)), tmp_path)
+    run_files.write_samples(samples["api-write"], tmp_path, "api-write")
+    record_files.save(RunRecord(tuple(map(CheckedDemand, required))), HostLoad(), tmp_path)
+    _, run = rejudge.rejudge(tmp_path)
     assert [item.state for item in run.requirements] == ["not met", "met"]
 
 

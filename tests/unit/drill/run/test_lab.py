@@ -74,19 +74,16 @@ class TestExpect:
         assert world.clock.time == pytest.approx(5)
 
     @pytest.mark.parametrize(
-        ("away", "error"), [((2, 9), Inconclusive), ((3, 9), Unmet), ((0, 2), Unmet)]
+        ("away", "is_excused"), [((2, 9), True), ((3, 9), False), ((0, 2), False)]
     )
     def test_the_nodes_waited_for_half_of_the_time(
-        self, world: World, away: tuple[float, float], error: type[Exception]
+        self, world: World, away: tuple[float, float], is_excused: bool
     ) -> None:
         world.narrator.enter("fault")
         world.monitor.starve(*away)
-        with pytest.raises(
-            error,
-            match=r"last seen: 0"
-            + (r" \(.*too busy for a verdict on this\)$" if error is Inconclusive else "$"),
-        ):
+        with pytest.raises(Unmet, match=r"last seen: 0$") as stop:
             world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
+        assert bool(world.lab.internal.ask_for_excuse(stop.value.wait)) == is_excused
 
     @pytest.mark.parametrize(
         "error",
@@ -326,11 +323,17 @@ class TestPhases:
         ):
             world.lab.baseline(1)
 
-    def test_a_cpu_limit_may_keep_a_probe_from_its_first_response(self, world: World) -> None:
+    @pytest.mark.parametrize(("failure", "overload"), [("timeout", "limit"), ("refused", None)])
+    def test_a_cpu_limit_may_keep_a_probe_from_its_first_response(
+        self, world: World, failure: str, overload: str | None
+    ) -> None:
         world.monitor.silent = world.monitor.dead = {"service"}
+        world.monitor.gaps, world.monitor.failure = ((0, 99),), failure
         world.monitor.waits.throttled = [(0, 0), (99, 99)]
-        with pytest.raises(Inconclusive, match=r"failed on: service \(a CPU limit"):
+        with pytest.raises(Inconclusive, match="failed on: service") as stop:
             world.lab.baseline(1)
+        excuse = world.lab.internal.ask_for_excuse(stop.value.wait)
+        assert (excuse and excuse.overload) == overload
 
     def test_nothing_is_sampled_before_each_api_server_is_ready(self, make: Make) -> None:
         world = make(control_planes=3)

@@ -1,4 +1,4 @@
-"""Saved runs are judged again, those of older versions too.
+"""A run without a record gets new figures and a new page, and keeps its verdict.
 
 old_runs/ holds two runs as revision 400d4fa saved them: in `late` a sampler was 1.2 s late, in
 `full-cores` a limit was missed besides, on full cores. Their samples are the same.
@@ -71,40 +71,13 @@ def test_a_limit_whose_service_was_not_hit_stays_undecided(folder: Path) -> None
     assert (service.state, service.excuse) == ("undecided", excuse)
 
 
-def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) -> None:
+def test_an_old_run_keeps_its_verdict(folder: Path) -> None:
     saved, now = rejudge(folder)
-    assert saved.verdict == "inconclusive"
-    reads, writes, service, kept = now.requirements
-    assert writes.measured == "longest outage 1.40 s, at most 1.60 s; 7 of 60 requests failed"
-    assert (service.state, service.measured) == ("met", "longest outage 0.00 s")
-    assert kept.measured.startswith("53 acknowledged, 0 lost")
-    if name == "late":
-        assert (now.verdict, now.cause) == ("passed", "")
-        assert now.reason.startswith(
-            "4 requirements met; failed requests in the whole run: api-read (6 of 60"
-        )
-        assert reads.measured == "longest outage 1.20 s, at most 1.40 s; 6 of 60 requests failed"
-    else:
-        assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
-        assert now.bare_reason.endswith("taken by its host: too busy for a verdict on this)")
+    assert (now.verdict, now.cause, now.bare_reason) == ("inconclusive", "busy", saved.bare_reason)
+    assert now.requirements == saved.requirements
+    assert now.figures[0].gaps[0].bad == 6
     assert run_files.load(folder) == now
     assert rejudge(folder)[1] == now, "once more"
-
-
-@pytest.mark.parametrize("name", ["late"], indirect=True)
-def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path) -> None:
-    run = run_files.load(folder)
-    reads, *others = run.requirements
-    run_files.save(
-        replace(run, requirements=(replace(reads, rule={**reads.rule, "at_most": 0.5}), *others)),
-        folder,
-    )
-    _, now = rejudge(folder)
-    assert (now.verdict, now.cause) == ("failed", "")
-    assert (
-        "no outage longer than 0.5 s (from 4 s to 9 s of the run): "
-        "longest outage 1.20 s, at least 1.00 s" in now.reason
-    )
 
 
 @pytest.mark.parametrize("name", ["late"], indirect=True)
@@ -199,17 +172,3 @@ def test_failures_that_nobody_measured_are_left_out(folder: Path) -> None:
     service = next(one for one in rejudge(folder)[1].figures if one.lane == "service")
     assert (service.failed, service.downtime) == (0, 0)
     assert service.at_most > 3
-
-
-@pytest.mark.parametrize("name", ["late"], indirect=True)
-def test_an_old_run_with_a_dead_lane_does_not_pass(folder: Path) -> None:
-    file = run_files.samples_file(folder, "service")
-    file.write_text(file.read_text().replace('"ok"', '"failed"'))
-    run = run_files.load(folder)
-    run_files.save(replace(run, requirements=run.requirements[-1:], verdict="passed"), folder)
-    for _ in range(2):
-        now = rejudge(folder)[1]
-        assert (now.verdict, len(now.requirements)) == ("inconclusive", 2)
-        assert now.reason.startswith(
-            "every probe gets a response: never, from beginning to end: Service"
-        )

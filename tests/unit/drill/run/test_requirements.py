@@ -5,7 +5,6 @@ import pytest
 from lab_world import WORKER, Make, World, at_least
 
 from kubedrill.drill.judge import requirements
-from kubedrill.drill.judge.saved import judge_history_again
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.linearizability import Judgement
@@ -148,14 +147,6 @@ class TestRequire:
         assert "up to the snapshot" in one.text
         assert one.measured.endswith(", 2 lost because they are newer than the snapshot")
         assert one.rule == {"kind": "writes", "restored": {"revision": 100, "at": 5.0}}
-        asked = []
-
-        def check(restored: Restored | None) -> WritesCheck:
-            asked.append(restored)
-            return world.monitor.check
-
-        assert judge_history_again(one, {}, check, world.monitor.judge) == one
-        assert asked == [Restored(100, 5.0)]
 
     def test_linearizable(self, world: World) -> None:
         world.lab.require_linearizable(Restored(100, 5.0))
@@ -198,11 +189,6 @@ class TestRequire:
         ]
         (one,) = full.lab.requirements
         assert requirements.is_proven_failure(one) != ok, "no cores were too full for it"
-        figures = {name: full.monitor.figures(name, ()) for name in full.monitor.names()}
-        assert (
-            judge_history_again(one, figures, lambda _: full.monitor.check, full.monitor.judge)
-            == one
-        )
 
     def test_lanes_without_samples_are_not_never_together(self, world: World) -> None:
         world.monitor.count = 0
@@ -249,7 +235,7 @@ class TestFullCores:
     def test_a_limit_of_time_that_is_not_met_is_a_doubt(self, full: World) -> None:
         full.monitor.gaps = ((1.0, 9.0),)
         full.lab.require_downtime("service", 2)
-        (doubt,) = full.lab.internal.excuses
+        (doubt,) = requirements.describe_undecided(full.lab.requirements)
         assert doubt.endswith(
             "the nodes themselves used all cores: too busy for a verdict on this)"
         )
@@ -290,7 +276,7 @@ class TestFullCores:
 
     def test_what_took_too_long_is_excused_as_a_gap_is(self, full: World) -> None:
         full.lab.require_within("the API is back", 10, 37, 25)
-        assert full.lab.internal.excuses[0].startswith(
+        assert requirements.describe_undecided(full.lab.requirements)[0].startswith(
             "the API is back within 25 s: 27.0 s (the nodes themselves"
         )
         assert full.required() == [("the API is back within 25 s", "27.0 s", False, "within")]
@@ -303,23 +289,23 @@ class TestFullCores:
 
     def test_one_that_is_met_is_met(self, full: World) -> None:
         full.lab.require_downtime("service", 2)
-        assert full.lab.internal.excuses == []
         assert full.lab.requirements[0].ok
 
     def test_what_was_lost_is_lost(self, full: World) -> None:
         full.lab.require("it is there", False, "nothing")
-        assert full.lab.internal.excuses == []
+        assert full.lab.requirements[0].state == "not met"
 
     def test_a_lane_that_fell_silent_has_its_reason(self, full: World) -> None:
         full.monitor.silent = {"service"}
-        with pytest.raises(
-            Inconclusive, match=r"failed on: service \(the nodes themselves used all cores"
-        ):
+        with pytest.raises(Inconclusive, match="failed on: service") as stop:
             full.lab.baseline(1)
+        assert full.lab.internal.ask_for_excuse(stop.value.wait).overload == "nodes"
 
     def test_one_that_never_worked_has_none_in_the_cores(self, full: World) -> None:
         full.monitor.silent = full.monitor.dead = {"service"}
-        with pytest.raises(Inconclusive, match=r"failed on: service$"):
+        with pytest.raises(
+            Inconclusive, match=r"failed on: service$", check=lambda stop: not stop.wait
+        ):
             full.lab.baseline(1)
 
 

@@ -7,7 +7,8 @@ import pytest
 import yaml
 from lab_world import Make, World, at_least
 
-from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.judge.requirements import describe_undecided
+from kubedrill.drill.judge.verdict import Unmet
 from kubedrill.drill.run import workload
 
 make, world = lab_world.make, lab_world.world  # fixtures
@@ -26,8 +27,9 @@ class TestSlowNodes:
 
     def test_what_is_never_seen_says_nothing_of_the_cluster(self, slow: World) -> None:
         slow.narrator.enter("fault")
-        with pytest.raises(Inconclusive, match="17 times slower"):
+        with pytest.raises(Unmet) as stop:
             slow.lab.expect("it comes", lambda: 0, at_least(1), within=1)
+        assert "17 times slower" in str(slow.lab.internal.ask_for_excuse(stop.value.wait))
 
     def test_time_passes_so_much_longer(self, slow: World) -> None:
         before = slow.clock.monotonic()
@@ -37,14 +39,14 @@ class TestSlowNodes:
     def test_a_limit_of_time_that_is_not_met_is_a_doubt(self, slow: World) -> None:
         slow.monitor.gaps = ((1.0, 9.0),)
         slow.lab.require_downtime("service", 2)
-        (doubt,) = slow.lab.internal.excuses
+        (doubt,) = describe_undecided(slow.lab.requirements)
         assert "slower than real hardware" in doubt
         assert "longest outage" in doubt, "with the figure"
 
     def test_what_was_lost_is_lost_on_slow_nodes_too(self, slow: World) -> None:
         slow.lab.require("it is there", False, "nothing")
         slow.lab.require_downtime("service", 2)
-        assert slow.lab.internal.excuses == []
+        assert [item.state for item in slow.lab.requirements] == ["not met", "met"]
 
     def test_the_report_tells_it(self, slow: World, world: World) -> None:
         assert slow.lab.internal.facts["nodes are slower than real hardware"] == "17 times"

@@ -5,6 +5,7 @@ import signal
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import run_world
@@ -74,6 +75,17 @@ class TestPause:
         output = capsys.readouterr().out
         assert "still in place: stop kubelet" in output
         assert "kubedrill kubeconfig --merge --name lab" in output
+
+    @pytest.mark.parametrize("body", [miss_an_expectation, miss_two_requirements])
+    def test_ctrl_c_at_the_pause_leaves_the_failure(
+        self, world: World, body: Callable[[Lab], None], monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(sys.stdin, "readline", Mock(side_effect=KeyboardInterrupt))
+        with pytest.raises(runner.InterruptedAfterReport) as raised:
+            play(world, body, pauses=True)
+        run = raised.value.run
+        assert (run.verdict, [item.state for item in run.requirements]) == ("failed", ["not met"])
+        assert world.did.count("start") == 1
 
     def test_a_pass_has_none(self, world: World) -> None:
         assert play(world, good, pauses=True).verdict == "passed"

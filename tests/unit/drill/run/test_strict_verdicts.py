@@ -11,7 +11,7 @@ from kubedrill.drill.faults.node.nodes import KillNode
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY_TIME
-from kubedrill.drill.judge.verdict import Inconclusive, Unmet
+from kubedrill.drill.judge.verdict import Unmet
 from kubedrill.drill.probes.own_service import parse_service_flag
 from kubedrill.drill.results.run import FaultSpan, ProbeInfo, Sample
 from kubedrill.drill.run.probe_limits import UserLimit
@@ -124,19 +124,18 @@ def test_a_fault_makes_its_claim(world: World, node: str, claims: set[DrillClaim
 
 
 @pytest.mark.parametrize(
-    ("last_seen", "error"),
+    ("last_seen", "is_excused"),
     [
-        (FULL, Unmet),
-        ("Error from server: etcdserver: request timed out", Inconclusive),
-        ('Error from server (NotFound): pods "a" not found', Inconclusive),
+        (FULL, False),
+        ("Error from server: etcdserver: request timed out", True),
+        ('Error from server (NotFound): pods "a" not found', True),
     ],
 )
-def test_a_busy_host_excuses_no_refusal(
-    world: World, last_seen: str, error: type[Exception]
-) -> None:
+def test_a_busy_host_excuses_no_refusal(world: World, last_seen: str, is_excused: bool) -> None:
     world.monitor.starve(0, 100)
-    with world.lab.fault(KillNode("worker-1")), pytest.raises(error):
+    with world.lab.fault(KillNode("worker-1")), pytest.raises(Unmet) as stop:
         world.lab.expect("writes work", lambda: None, lambda _: (False, last_seen), within=10)
+    assert bool(world.lab.internal.ask_for_excuse(stop.value.wait)) == is_excused
     assert [(item.what, item.seconds) for item in world.lab.internal.expectations] == [
         ("writes work", None)
     ]
