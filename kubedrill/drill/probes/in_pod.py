@@ -16,7 +16,6 @@ import tarfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from pathlib import PurePath
 from typing import Any
 
 from kubedrill.cluster.images.nodes.store import HELLO
@@ -24,10 +23,12 @@ from kubedrill.cluster.kube.namespaces import PROBE_APP_NAME
 from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.drill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.drill.probes.resources import MEBIBYTES, MILLICORES, build_resources
-from kubedrill.drill.results.run import ProbeInfo, Sample
+from kubedrill.drill.results.run import ProbeInfo, Sample, Window
 from kubedrill.system.masking.redaction import without_url
 
 POD_LOGS_DIRECTORY = "/var/log/pods"
+# Stands among the lines of a log where others may be missing, such as between two of its files.
+SEAM = "(seam)\n"
 # The name of the Secret that holds those targets which may contain a token.
 SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
@@ -113,11 +114,13 @@ class PodSamples:
         overhead: share of one core that the program used for each probe, 0 to 1.
         noise: lines that are not samples, such as errors or a panic. If there are any, the probes
             are inconclusive.
+        seams: the periods between the two samples around each `SEAM`.
     """
 
     probes: dict[str, tuple[Sample, ...]]
     overhead: float
     noise: tuple[str, ...]
+    seams: tuple[Window, ...] = ()
 
 
 def build_arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
@@ -209,39 +212,70 @@ def pod_manifest(
     return to_yaml([{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}])
 
 
-def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list[str]]:
-    """Return the lines of a pod's logs, in one list for each start of its container.
+def unpack_logs(tree: bytes, directory: str) -> dict[str, bytes]:
+    """Return the probe pods' log files in a tar archive, each by its path before any compression.
 
     Args:
-        tree: a tar archive of the node's /var/log/pods.
+        directory: the node's directory to which the archive's names are relative.
     """
-    lines_by_process: dict[str, list[str]] = {}
-    # A pod's directory is NAMESPACE_POD_UID. A DaemonSet's pod has a suffix of five characters.
-    pod_directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")
+    files = {}
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         for member in tar:
-            if not pod_directory.search(f"/{member.name}"):
-                continue
-            file = tar.extractfile(member)
-            if file is None:
-                continue
-            content = file.read()
-            if member.name.endswith(".gz"):
-                content = gzip.decompress(content)
-            # The log of restart N is N.log; rotated parts are N.log.TIME.
-            path = PurePath(member.name)
-            restart = path.name.partition(".")[0]
-            process = str(path.with_name(restart))
-            lines = content.decode(errors="replace").splitlines(keepends=True)
-            lines_by_process.setdefault(process, []).extend(lines)
-    return list(lines_by_process.values())
+            path = f"{directory}/{member.name}"
+            # The kubelet compresses into a file *.tmp, and renames it when it is whole.
+            is_log = f"/{NAMESPACE}_" in path and "/probe/" in path and not path.endswith(".tmp")
+            file = tar.extractfile(member) if is_log else None
+            if file:
+                content = gzip.decompress(file.read()) if path.endswith(".gz") else file.read()
+                files[path.removesuffix(".gz")] = content
+    return files
+
+
+def process_logs(files: Mapping[str, bytes], pod: str) -> list[list[str]]:
+    """Return the lines of a pod's logs, in one list for each start of its container."""
+    # A pod's directory is NAMESPACE_POD_UID. A DaemonSet's pod has a suffix of five characters.
+    pod_directory = re.compile(rf"/{NAMESPACE}_{re.escape(pod)}(-\w{{5}})?_")
+    paths_by_process: dict[str, list[str]] = {}
+    # The log of restart N is N.log, which follows its rotated parts N.log.TIME.
+    for path in sorted(files, key=lambda path: (path.endswith(".log"), path)):
+        if pod_directory.search(path):
+            paths_by_process.setdefault(path.rpartition(".log")[0], []).append(path)
+    return [_join_parts(paths, files) for _, paths in sorted(paths_by_process.items())]
+
+
+def _join_parts(paths: Sequence[str], files: Mapping[str, bytes]) -> list[str]:
+    was_rotated = not paths[0].endswith(".log")
+    lines = []
+    previous = b""
+    for path in paths:
+        # A file that was rotated while the node was read is there under both names.
+        if previous.startswith(files[path]):
+            continue
+        if was_rotated:
+            lines.append(SEAM)
+        lines += files[path].decode(errors="replace").splitlines(keepends=True)
+        previous = files[path]
+    return lines
+
+
+def build_tail_script(pods: str, line_count: int) -> str:
+    """Return a script that prints the last lines of the newest probe process, across a rotation.
+
+    Args:
+        pods: a shell pattern for the names of the pods' directories, after the namespace.
+    """
+    directory = f"{POD_LOGS_DIRECTORY}/{NAMESPACE}_{pods}/probe"
+    return (
+        f'log=$(ls -t {directory}/* | grep -v "gz$\\|tmp$" | head -n 1); log=${{log%.log*}}.log; '
+        f'tail -q -n {line_count} "$log".*[0-9] "$log" 2>/dev/null | tail -n {line_count}'
+    )
 
 
 def tail_command(pod: str) -> list[str]:
     """Return the command that prints the newest samples of kubedrill's own probes on a node."""
-    newest_log = f"$(ls -t {POD_LOGS_DIRECTORY}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
+    tail = build_tail_script(f"{pod}_*", 5000)
     # The names of the built-in probes begin with 'pod-'.
-    return ["sh", "-c", f"""tail -n 5000 "{newest_log}" | grep -F '":"pod-' | tail -n 150"""]
+    return ["sh", "-c", f"""{tail} | grep -F '":"pod-' | tail -n 150"""]
 
 
 def unwrap_cri_lines(lines: Iterable[str]) -> list[tuple[str, str]]:
@@ -285,7 +319,13 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     noise: list[str] = []
     # For each start of the program: the share of a core that it last reported for one probe.
     overheads: dict[float, float] = {}
+    # When each sample ended, in the order of the log, and how many came before each seam.
+    ends: list[float] = []
+    seam_positions: list[int] = []
     for stream, text in unwrap_cri_lines(lines):
+        if (stream, text) == ("", SEAM.strip()):
+            seam_positions.append(len(ends))
+            continue
         try:
             record = json.loads(text) if stream == "stdout" else None
             # A record with 'cpu' is not a sample, but the program's report of its own CPU time.
@@ -294,16 +334,21 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
             elif record:
                 sample = _to_sample(record, started_wall)
                 samples_by_probe.setdefault(record["lane"], []).append(sample)
+                ends.append(sample.end)
             elif text:
                 noise.append(text)
         except ValueError, KeyError, TypeError, ZeroDivisionError:
             noise.append(text)
     for samples in samples_by_probe.values():
         samples.sort(key=lambda sample: sample.start)
+    # Before the first sample, the program began. If it has not said when, it has just begun.
+    began = min(overheads) - started_wall if overheads else min(ends, default=0.0)
+    moments = [began, *ends]
     return PodSamples(
         probes={name: tuple(samples) for name, samples in samples_by_probe.items()},
         overhead=max(overheads.values(), default=0.0),
         noise=tuple(_QUOTED_ARGUMENT.sub("", without_url(text)) for text in noise),
+        seams=tuple((moments[index], ends[index]) for index in seam_positions if index < len(ends)),
     )
 
 
@@ -346,4 +391,5 @@ def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSa
     converted = {}
     for name, probe_samples in samples.probes.items():
         converted[name] = tuple(convert(sample) for sample in probe_samples)
-    return replace(samples, probes=converted)
+    seams = tuple((place(start), place(end)) for start, end in samples.seams)
+    return replace(samples, probes=converted, seams=seams)

@@ -2,6 +2,8 @@
 
 A log disappears with its pod, so it is read every few seconds. The node's clock may differ from the
 host's, so the offset between them is estimated, too.
+
+The API serves only the newest file of a log, so a rotation takes the lines since the last read.
 """
 
 import threading
@@ -154,6 +156,8 @@ class PodLogs:
 
     def _read_new_lines(self, log: _Log, pod: str) -> None:
         old_count = len(log.lines)
+        # A read repeats the newest known line, unless the log has been rotated since.
+        is_continuous = False
         # Drop the last piece, which is empty or an incomplete line. The next read gets it in full.
         *lines, _ = self._read(pod, log.newest_timestamp).split("\n")
         for line in lines:
@@ -164,9 +168,12 @@ class PodLogs:
                 continue  # not a log line, but the kubelet's message that the log is unreadable
             # The API's `sinceTime` has a resolution of one second, so skip repeated lines.
             if logged_at > log.newest_at:
+                if not is_continuous:
+                    log.lines.append(in_pod.SEAM)
                 log.lines.append(f"{timestamp} stdout F {text}\n")
                 log.newest_timestamp = timestamp
                 log.newest_at = logged_at
+            is_continuous = True
         self._update_progress(log.lines[old_count:])
         # This loop runs once if the newest line is a sample, and otherwise not at all.
         for _, ended in in_pod.list_log_times(log.lines[-1:]):

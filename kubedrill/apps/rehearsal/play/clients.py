@@ -35,16 +35,18 @@ from kubedrill.system.errors import KubedrillError, TimedOut
 # because it may hold a password.
 _RESULT_PATTERN = r"^[^ ]+ std(out|err) [FP] (ok\b|fail)"
 # Prints the newest results, and then the node's clock. $1 is the directory of the container's log,
-# and $2 the argument of `tail -n`. The kubelet renames full log files, compresses older ones, and
-# keeps five.
+# $2 the argument of `tail -n`, and $3 a Unix time: files that have not changed since are skipped.
+# The kubelet renames full log files, compresses older ones, and deletes the oldest.
 _READ_RESULTS_SCRIPT = f"""\
-cd "$1" && zcat -f $(ls -tr | grep -v tmp$) | grep -aioE '{_RESULT_PATTERN}' | tail -n "$2"
+cd "$1" && zcat -f /dev/null $(ls -tr $(find . -type f ! -name '*.tmp' -newermt "@$3")) |
+    grep -aioE '{_RESULT_PATTERN}' | tail -n "$2"
 date +%s.%N"""
 # Arguments of `tail -n`.
 _NEWEST_LINES = "50"
 _ALL_LINES = "+1"
-# Seconds between two reads of all results. The kubelet rotates a log every 10 s at most.
-_SAVE_INTERVAL_SECONDS = 15
+# Seconds between two reads of the new results. The kubelet rotates a log every 10 s at most, and
+# keeps at least one rotated part.
+_SAVE_INTERVAL_SECONDS = 8
 # The usual seconds between two results. A long failed operation counts once for each interval.
 _INTERVAL_SECONDS = 1.0
 # A failed operation counts as a timeout if it took this many seconds more than the last good one.
@@ -77,8 +79,7 @@ def parse(lines: Iterable[str], run_start: float, now: float) -> list[Sample]:
     for line in lines:
         result = re.match(_RESULT_PATTERN, line, re.IGNORECASE)
         if result:
-            timestamp, _, _ = line.partition(" ")
-            end = datetime.fromisoformat(timestamp).timestamp() - run_start
+            end = _read_time(line) - run_start
             _stream, first_word = result.groups()
             results.append((end, first_word.lower() == "ok"))
     samples: list[Sample] = []
@@ -93,6 +94,10 @@ def parse(lines: Iterable[str], run_start: float, now: float) -> list[Sample]:
     if samples and now - samples[-1].end > CLIENT_TIMEOUT_SECONDS:
         samples += _build_samples(samples[-1].end, now, usual_seconds, succeeded=False)
     return samples
+
+
+def _read_time(line: str) -> float:
+    return datetime.fromisoformat(line.partition(" ")[0]).timestamp()
 
 
 def _build_samples(
@@ -159,6 +164,9 @@ class _RunningClient:
     def __init__(self, lab: Lab, row: TableRow, pod_name: str) -> None:
         self._lab = lab
         self._saved_lines: set[str] = set()
+        # No result before this line is missing from the saved ones.
+        self._last_whole_line = ""
+        self._save_lock = threading.Lock()
         self._row = row
         self._pod_name = pod_name
         self.has_ended = threading.Event()
@@ -178,14 +186,33 @@ class _RunningClient:
         return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL_SECONDS
 
     def collect(self) -> Sequence[Sample]:
-        # Read twice and merge: one read may miss a file that the kubelet is just rotating.
-        self.save()
-        lines, run_start, now = self._read_log(lines=_ALL_LINES)
-        return parse(self._saved_lines.union(lines), run_start, now)
+        """Return all samples so far.
 
-    def save(self) -> None:
-        """Keep all results, before the kubelet deletes the oldest part of the log."""
-        self._saved_lines.update(self._read_log(lines=_ALL_LINES).lines)
+        Raises:
+            BrokenSource: the client has ended, or results were deleted before they were saved.
+        """
+        # Read twice: one read may miss a file that the kubelet is just rotating.
+        self.save()
+        _, run_start, now = self.save()
+        with self._save_lock:
+            lines = list(self._saved_lines)
+            is_whole = max(lines, key=_read_time, default="") == self._last_whole_line
+        if not is_whole:
+            raise BrokenSource(
+                f"results of the client of {self._row.service} are lost: "
+                "the kubelet removed them from its log"
+            )
+        return parse(lines, run_start, now)
+
+    def save(self) -> _LogExcerpt:
+        """Keep the new results, before the kubelet deletes the oldest part of the log."""
+        with self._save_lock:
+            known = self._last_whole_line
+            excerpt = self._read_log(_ALL_LINES, since=_read_time(known) - 1 if known else 0)
+            self._saved_lines.update(excerpt.lines)
+            if not known or known in excerpt.lines:
+                self._last_whole_line = max(self._saved_lines, key=_read_time, default="")
+        return excerpt
 
     def delete(self) -> None:
         self.has_ended.set()
@@ -208,11 +235,12 @@ class _RunningClient:
         pods = self._lab.read(lambda: self._lab.api.items(path, fieldSelector=selector))
         return pods[0] if pods else {}
 
-    def _read_log(self, lines: str) -> _LogExcerpt:
+    def _read_log(self, lines: str, since: float = 0) -> _LogExcerpt:
         """Read the client's result lines from its node.
 
         Args:
             lines: `_NEWEST_LINES` or `_ALL_LINES`.
+            since: a Unix time of the node. Earlier results may be left out.
         """
         pod = self._find_pod()
         if not pod or pod["status"].get("phase") in ("Succeeded", "Failed"):
@@ -225,6 +253,7 @@ class _RunningClient:
             "sh",
             f"{in_pod.POD_LOGS_DIRECTORY}/{name}/client",
             lines,
+            str(int(since)),
         ]
         output = self._lab.node(pod["spec"]["nodeName"]).run(command, show=False).stdout
         now = self._lab.now()

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Collection, Mapping, Sequence
 
 from kubedrill.apps.rehearsal.evidence import SLOW_TIMEOUT_SECONDS
-from kubedrill.drill.probes import in_pod, manifest
+from kubedrill.drill.probes import in_pod
 from kubedrill.drill.results.run import Sample
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.sampling.monitor import POD
@@ -16,11 +16,9 @@ _LINES_PER_PROBE = 40
 
 
 def _read_log_tail(lab: Lab) -> str:
-    """Return the last lines of the probe pod's newest log file."""
-    logs = f"{in_pod.POD_LOGS_DIRECTORY}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
+    """Return the last lines of the probe pod's log."""
     line_count = _LINES_PER_PROBE * len(lab.monitor.own_services)
-    newest_log = f"$(ls -t {logs} | head -n 1)"
-    tail = f"tail -n {line_count} {newest_log}"
+    tail = in_pod.build_tail_script(f"{POD}[_-]*", line_count)
     node = lab.monitor.pod_node or lab.control_planes()[0].name
     return lab.node(node).run(["sh", "-c", tail], show=False).stdout
 

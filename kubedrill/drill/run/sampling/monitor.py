@@ -8,6 +8,7 @@ from pathlib import Path
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.kube.diagnosis import refusals
 from kubedrill.cluster.nodes import speed
+from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import outages
 from kubedrill.drill.judge.load import Wait
@@ -34,7 +35,11 @@ from kubedrill.drill.run.sampling import (
 )
 from kubedrill.drill.run.sampling.docker_cores import CpuProbe
 from kubedrill.drill.run.sampling.instruments import REAL_INSTRUMENTS, Instruments
-from kubedrill.drill.run.sampling.pod_samples import PodHandover, PodSampleReader
+from kubedrill.drill.run.sampling.pod_samples import (
+    PodHandover,
+    PodSampleReader,
+    list_lost_periods,
+)
 from kubedrill.drill.run.sampling.trial import (
     SHORTEST_INTERVAL,
     Trial,
@@ -45,6 +50,7 @@ from kubedrill.drill.run.sampling.trial import (
 from kubedrill.drill.run.sampling.write_audit import WriteAudit
 from kubedrill.system import live_line
 from kubedrill.system.errors import CommandFailed, KubedrillError, TimedOut
+from kubedrill.system.terminal.console import join_first
 from kubedrill.system.wait import CheckResult, until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
@@ -207,9 +213,14 @@ class Monitor:
         self._cpu_sampler = Sampler(CpuProbe(self.cores), RunPace(self._now))
         self._cpu_sampler.start()
         self.recorder.start()
+        if self.pod_node and not self._cluster.is_shared:
+            self._pod_reader.rotated.start(self._list_pod_nodes)
         # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
+
+    def _list_pod_nodes(self) -> list[Node]:
+        return [self._cluster.node(name) for name in (self.pod_node, self.standby_node) if name]
 
     def _build_pod(self, name: str, node: str) -> str:
         """Return the manifest of a pod that samples from inside."""
@@ -399,7 +410,9 @@ class Monitor:
         A second call repeats only what failed.
         """
         if self._has_stopped:
-            errors = self._fetch_pod_samples() + self._writes.read_back(tries_once)
+            errors = self._fetch_pod_samples()
+            self._pod_reader.rotated.stop()
+            errors += self._writes.read_back(tries_once)
             # What cannot be fetched is not judged, and spoils nothing that was seen before.
             self._fetch_errors = self._assign_doubts(errors, [])
 
@@ -651,12 +664,14 @@ class Monitor:
     def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled.
 
-        Any other output of a pod (`noise`) becomes a doubt, whose message names `source`.
+        Any other output of a pod (`noise`) becomes a doubt, whose message names `source`. Lost
+        samples become a doubt, too.
         """
         noise = []
         for pod in (*self._handover.list_all_earlier(), *pods):
             noise += [f"{source} logged: {line}" for line in pod.noise[:3]]
-        self._doubts += self._assign_doubts(noise, self.list_pod_probe_names())
+        reasons = [*noise, *self._describe_losses(pods)]
+        self._doubts += self._assign_doubts(reasons, self.list_pod_probe_names())
         overhead = max((pod.overhead for pod in pods), default=0.0)
         for name in self.list_pod_probe_names():
             samples = self._join_pod_samples(name, pods, self._end)
@@ -667,6 +682,16 @@ class Monitor:
             # would lose it.
             reason = f"no pod has sampled{self._explain_no_pod()}"
             self._doubts += self._assign_doubts([reason], self.list_pod_probe_names())
+
+    def _describe_losses(self, pods: Sequence[in_pod.PodSamples]) -> list[str]:
+        """Return a doubt if samples have vanished from a pod's log before they were read."""
+        interval = min(probe.probe_info.interval for probe in self._list_pod_probes())
+        all_pods = [*self._handover.list_all_earlier(), *pods]
+        lost = list_lost_periods(all_pods, self._end, interval + self._timeout)
+        if not lost:
+            return []
+        periods = join_first([f"from {start:.1f} s to {end:.1f} s" for start, end in lost], 3)
+        return [f"samples are lost {periods}: the kubelet removed them from the probe pod's log"]
 
     def _explain_no_pod(self) -> str:
         """Return ': ' and the reason why no pod has sampled; '' if the reason is unknown."""

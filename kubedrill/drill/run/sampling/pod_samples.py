@@ -3,14 +3,17 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import pairwise
 
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.nodes import node_clock
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.judge import windows
 from kubedrill.drill.probes import in_pod
-from kubedrill.drill.results.run import Sample
+from kubedrill.drill.results.run import Sample, Window
 from kubedrill.drill.run.sampling import service_probes
+from kubedrill.drill.run.sampling.rotated_logs import RotatedLogs
 
 # Converts a probe's own time into seconds since the start of the run.
 ToRunTime = Callable[[float], float]
@@ -29,6 +32,7 @@ class PodSampleReader:
         self._now = now
         self._started = started
         self._clock = clock
+        self.rotated = RotatedLogs()
 
     def read(self, node: str, pod: str) -> list[in_pod.PodSamples]:
         """Return the samples of each process of a pod, timed by its node's clock."""
@@ -61,8 +65,32 @@ class PodSampleReader:
         return samples
 
     def _read_logs(self, node: str, pod: str) -> list[list[str]]:
-        log_files = self._cluster.node(node).read_tree(in_pod.POD_LOGS_DIRECTORY)
-        return in_pod.process_logs(log_files, pod)
+        return in_pod.process_logs(self.rotated.read_all(self._cluster.node(node)), pod)
+
+
+def list_lost_periods(
+    pods: Sequence[in_pod.PodSamples], end: float, longest_pause: float
+) -> list[Window]:
+    """Return the periods before `end` whose samples a log has lost, and no other pod has.
+
+    Args:
+        longest_pause: the seconds without a new request that do not yet show a loss.
+    """
+    seams = windows.unite(seam for pod in pods for seam in pod.seams)
+    lost = []
+    for first, last in windows.overlap(seams, [(0.0, end)]):
+        if last - first > longest_pause:
+            moments = sorted([first, *_list_starts(pods, first, last), last])
+            lost += [pause for pause in pairwise(moments) if pause[1] - pause[0] > longest_pause]
+    return lost
+
+
+def _list_starts(pods: Sequence[in_pod.PodSamples], first: float, last: float) -> list[float]:
+    starts = []
+    for pod in pods:
+        for samples in pod.probes.values():
+            starts += [sample.start for sample in samples if first < sample.start < last]
+    return starts
 
 
 @dataclass(frozen=True)

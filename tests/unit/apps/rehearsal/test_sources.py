@@ -119,7 +119,10 @@ def test_a_wrong_accept_is_refused(cluster: ScriptedCluster, text: str, words: s
         cluster.rehearse(WORKER, accept=(text,))
 
 
-def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_saved_in_time", [True, False])
+def test_a_rotated_log_of_a_client_loses_no_result_unnoticed(
+    tmp_path: Path, is_saved_in_time: bool
+) -> None:
     """The script runs on real files, named as the kubelet names them."""
     directory = tmp_path / "kubedrill_client-1_7" / "client"
     directory.mkdir(parents=True)
@@ -145,9 +148,18 @@ def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(tmp_path: Path) -
     source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1")
     write("0.log", 0, ["ok", "fail"])
     source.save()
+    write("0.log.20260101-000000", 0, ["ok", "fail"])
+    write("0.log", 100, ["fail"])
+    if is_saved_in_time:
+        source.save()
+    (directory / "0.log.20260101-000000").unlink()
     write("0.log.20260101-000010.gz", 100, ["fail"])
     write("0.log.20260101-000020", 200, ["fail"])
     write("0.log", 300, ["fail", *60 * ["ok"]])
+    if not is_saved_in_time:
+        with pytest.raises(sources.BrokenSource, match="results of the client of a/b are lost"):
+            source.collect()
+        return
     outcomes = [sample.outcome for sample in source.collect()]
     assert outcomes == ["ok", *4 * ["failed"], *60 * ["ok"]]
 

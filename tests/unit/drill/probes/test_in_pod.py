@@ -100,8 +100,8 @@ def test_lines_of_all_files_of_the_pod_and_of_no_other() -> None:
             member = tarfile.TarInfo(path)
             member.size = len(content)
             tar.addfile(member, io.BytesIO(content))
-    logs = in_pod.process_logs(buffer.getvalue(), "asker", NAMESPACE)
-    assert sorted(line for lines in logs for line in lines) == ["before\n", "now\n"]
+    logs = in_pod.process_logs(in_pod.unpack_logs(buffer.getvalue(), "/var/log"), "asker")
+    assert logs == [[in_pod.SEAM, "before\n", in_pod.SEAM, "now\n"]]
 
 
 def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
@@ -118,10 +118,7 @@ def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
 
 
 def test_each_process_of_a_pod_has_a_log_of_its_own() -> None:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as tar:
-        for name in ("0.log", "1.log", "0.log.20261124-200000"):
-            member = tarfile.TarInfo(f"pods/{NAMESPACE}_asker_1-2/probe/{name}")
-            member.size = 2
-            tar.addfile(member, io.BytesIO(f"{name[0]}\n".encode()))
-    assert in_pod.process_logs(buffer.getvalue(), "asker") == [["0\n", "0\n"], ["1\n"]]
+    names = ("0.log", "1.log", "0.log.20261124-200000")
+    files = {f"/{NAMESPACE}_asker_1-2/probe/{name}": f"{name}\n".encode() for name in names}
+    first = [in_pod.SEAM, "0.log.20261124-200000\n", in_pod.SEAM, "0.log\n"]
+    assert in_pod.process_logs(files, "asker") == [first, ["1.log\n"]]
