@@ -237,6 +237,7 @@ class ScriptedCluster:
             nodes=self._node_states,
             pods=self._list_system_pods,
             changes=list,
+            read_version=str,
         )
         # `hold` feeds the history itself, so that no thread decides a test.
         monkeypatch.setattr(

@@ -325,6 +325,11 @@ class Kube:
         query |= {"resourceVersion": version, "timeoutSeconds": str(seconds)}
         yield from self._stream_events(path, query, seconds)
 
+    def read_version(self, path: str) -> str:
+        """Return the resourceVersion that the objects at a list path have reached."""
+        listing = json.loads(self._get(path, query={"limit": "1"}))
+        return str(listing["metadata"]["resourceVersion"])
+
     def _stream_events(
         self, path: str, query: Mapping[str, str], seconds: int
     ) -> Iterator[dict[str, Any]]:

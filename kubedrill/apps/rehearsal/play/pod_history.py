@@ -99,7 +99,8 @@ def record_pods(lab: Lab, selector: str, history: PodHistory) -> Iterator[None]:
     read_changes = partial(
         lab.api.changes, "/api/v1/pods", selector, seconds=object_watch.REQUEST_SECONDS
     )
-    history.follow(read_changes, lab.now, stop)
+    read_version = partial(lab.api.read_version, "/api/v1/pods")
+    history.follow(read_changes, read_version, lab.now, stop)
     try:
         yield
     finally:

@@ -54,6 +54,7 @@ class ObjectWatch:
     def follow(
         self,
         read_changes: Callable[[str], Iterable[Object]],
+        read_version: Callable[[], str],
         now: Callable[[], float],
         stop: threading.Event,
     ) -> None:
@@ -62,18 +63,17 @@ class ObjectWatch:
         Args:
             read_changes: gets the resourceVersion to resume from, and yields watch events. Given
                 '', it first yields all existing objects, followed by a BOOKMARK.
+            read_version: returns the resourceVersion that the API has reached.
         """
-        arguments = (read_changes, now, stop)
+        arguments = (read_changes, read_version, now, stop)
         threading.Thread(
             target=self._process_events, args=arguments, name="object-watch", daemon=True
         ).start()
 
     def process_event(self, event: Object, now: float) -> None:
         """Process one watch event, received at the time `now`."""
-        # The version has expired, so the next request has to list all objects again.
-        if event["type"] == "ERROR":
-            self.version = ""
-            self._listed_uids.clear()
+        if event["type"] == "ERROR":  # the version has expired
+            self._lose_sync()
             return
         with self._lock:
             if event["type"] != "BOOKMARK":
@@ -106,6 +106,19 @@ class ObjectWatch:
         overflow = [(self._changes[-1].time, now)] if is_full else []
         return windows.unite([*self.list_unknown(now), *overflow])
 
+    def _lose_sync(self) -> None:
+        """Make the next request list all objects again. The time until then is a gap."""
+        self.version = ""
+        self._listed_uids.clear()
+
+    def _check_for_restore(self, read_version: Callable[[], str]) -> None:
+        """List again if etcd has gone back, as after a restore without --bump-revision.
+
+        The API accepts a watch from a version in its future, and withholds all events until then.
+        """
+        if self._is_in_sync and int(read_version()) < int(self.version):
+            self._lose_sync()
+
     def _record(self, old: Object, new: Object, now: float) -> None:
         """Record a new state of an object. The caller holds the lock."""
         if self._has_listed and len(self._changes) < MAX_CHANGES:
@@ -131,6 +144,7 @@ class ObjectWatch:
     def _process_events(
         self,
         read_changes: Callable[[str], Iterable[Object]],
+        read_version: Callable[[], str],
         now: Callable[[], float],
         stop: threading.Event,
     ) -> None:
@@ -139,18 +153,28 @@ class ObjectWatch:
         After an error, the watch resumes from its last version, so only expired events are lost.
         """
         last_contact = now()
+        was_interrupted = False
         try:
             while not stop.is_set():
                 try:
+                    if was_interrupted:
+                        self._check_for_restore(read_version)
+                    requested_at = now()
                     for event in read_changes(self.version):
                         last_contact = now()
                         self.process_event(event, last_contact)
                     last_contact = now()
+                    # An API server that shuts down ends its watches early, without an error.
+                    was_interrupted = last_contact - requested_at < REQUEST_SECONDS - 1
+                    # Events have no bookmarks, so only this shows that a quiet time was watched.
+                    if self._is_in_sync and not was_interrupted:
+                        self._known_until = last_contact
                 except ApiUnavailable as error:
+                    was_interrupted = True
                     # An API server that has just started forbids everything for a moment.
                     stop.wait(REQUEST_SECONDS if isinstance(error, ApiForbidden) else _RETRY_PAUSE)
                     self._interruptions.append((last_contact, now()))
                     last_contact = now()
         finally:
             if not stop.is_set():  # this thread has crashed
-                self.process_event({"type": "ERROR"}, now())
+                self._lose_sync()

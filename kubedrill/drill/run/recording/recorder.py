@@ -245,7 +245,8 @@ class HistoryRecorder:
         scope = f"/namespaces/{namespace}" if namespace else ""
         path = f"{_API_GROUPS[resource]}{scope}/{resource}"
         read_changes = partial(self._api.changes, path, "", seconds=REQUEST_SECONDS, labels=labels)
-        watch.follow(read_changes, self._now, self._close)
+        read_version = partial(self._api.read_version, path)
+        watch.follow(read_changes, read_version, self._now, self._close)
         self.watches.setdefault(resource, []).append(watch)
 
     def _list_seen_pods(self) -> list[SeenPod]:

@@ -121,7 +121,7 @@ def _compare_leaders(time: float, old: Object, new: Object) -> Iterator[StateCha
 
 
 class EventWatch(ObjectWatch):
-    """Records each Event, and each repetition of one.
+    """Records each Event, and each repetition that its sender reports.
 
     Args:
         to_run_time: converts a Unix timestamp to seconds of the run.

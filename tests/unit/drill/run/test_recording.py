@@ -118,7 +118,7 @@ def test_a_time_without_the_api_is_unknown(monkeypatch: pytest.MonkeyPatch) -> N
             has_resumed.set()
             stop.wait(20)
 
-    watch.follow(read_changes, lambda: clock[0], stop)
+    watch.follow(read_changes, lambda: "999", lambda: clock[0], stop)
     assert has_resumed.wait(20)
     stop.set()
     for thread in [thread for thread in threading.enumerate() if thread.name == "object-watch"]:
