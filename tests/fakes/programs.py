@@ -95,7 +95,7 @@ return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync system
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
 find findmnt mountpoint realpath systemd-detect-virt shift ip6tables
 basename dpkg-query id ldconfig nsenter ss ssh ssh-keygen systemd-sysusers comm flock conntrack tac nping env sh
-busctl apt-get xargs update-ca-certificates
+busctl apt-get xargs update-ca-certificates zcat
 """  # noqa: E501
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides
 # check-etcd.

@@ -66,12 +66,18 @@ class StateChange:
 
 @dataclass(frozen=True)
 class LogLine:
-    """A warning or an error of a component. Without a `source`, the node's logs were unreadable."""
+    """A warning or an error of a component. Without a `source`, the node's logs were unreadable.
+
+    Args:
+        omitted: if not 0, this marks a cut: so many lines are left out from `time` to `until`.
+    """
 
     time: float
     node: str
     source: str
     text: str
+    omitted: int = 0
+    until: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -124,7 +130,7 @@ def save_log(lines: Sequence[LogLine], directory: Path) -> None:
     if lines:
         file = directory / LOG_FILE
         file.parent.mkdir(exist_ok=True)
-        content = formats.find_adapter(list[LogLine]).dump_json(list(lines))
+        content = formats.find_adapter(list[LogLine]).dump_json(list(lines), exclude_defaults=True)
         run_files.write_json(file, content.decode())
 
 

@@ -33,7 +33,7 @@ from kubedrill.drill.probes.manifest import NAMESPACE, RUN_LABEL
 from kubedrill.drill.report.summary import limit_table
 from kubedrill.drill.results import history
 from kubedrill.drill.results.observed import LogLine
-from kubedrill.drill.results.run import Run
+from kubedrill.drill.results.run import FaultSpan, Run
 from kubedrill.drill.run import workload
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.controllers import dns_placement
@@ -117,9 +117,11 @@ class Caretaker:
         nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
         self._held_logs = logs.hold_pod_logs(nodes, lab.say)
 
-    def read_warnings(self, now: Callable[[], float]) -> Sequence[LogLine]:
+    def read_warnings(
+        self, now: Callable[[], float], faults: Sequence[FaultSpan]
+    ) -> Sequence[LogLine]:
         """Return the warnings and errors that components have logged during the run."""
-        return component_logs.read(self.cluster.nodes, now)
+        return component_logs.read(self.cluster.nodes, now, faults)
 
     def record(self, run: Run, taken: TimeAndLoad) -> None:
         """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""

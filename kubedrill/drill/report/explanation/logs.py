@@ -33,12 +33,19 @@ def find_shape(text: str) -> str:
 
 
 def select(lines: Sequence[LogLine], window: Window) -> tuple[list[LogMessage], int]:
-    """Return the messages of a period, the new ones first; and the number of those left out."""
+    """Return the messages of a period, the new ones first; and the number of those left out.
+
+    The marks of the cuts that reach into the period come last.
+    """
     start, end = window
     earlier = set()
     lines_by_shape: dict[tuple[str, str], list[LogLine]] = {}
+    cuts = []
     for line in lines:
-        if line.source and line.time <= end:
+        if line.omitted:
+            if line.time <= end and line.until >= start:
+                cuts.append(LogMessage(line, (line.node,), line.omitted, is_new=False))
+        elif line.source and line.time <= end:
             key = line.source, find_shape(line.text)
             if line.time < start:
                 earlier.add(key)
@@ -50,11 +57,13 @@ def select(lines: Sequence[LogLine], window: Window) -> tuple[list[LogMessage], 
         nodes = tuple(sorted({line.node for line in alike}))
         message = LogMessage(alike[0], nodes, len(alike), is_new=key not in earlier)
         messages_by_source.setdefault(alike[0].source, []).append(message)
+    # The sources take turns, so that each has its first message before any has a second.
+    ranked = [sorted(messages, key=_rank) for messages in messages_by_source.values()]
     chosen: list[LogMessage] = []
-    for messages in messages_by_source.values():
-        chosen += sorted(messages, key=_rank)[:_MOST_OF_A_SOURCE]
-    chosen = sorted(chosen, key=_rank)[:_MOST_MESSAGES]
-    return chosen, len(lines_by_shape) - len(chosen)
+    for turn in range(_MOST_OF_A_SOURCE):
+        chosen += sorted((messages[turn] for messages in ranked if turn < len(messages)), key=_rank)
+    chosen = sorted(chosen[:_MOST_MESSAGES], key=_rank)
+    return [*chosen, *cuts], len(lines_by_shape) - len(chosen)
 
 
 def _rank(message: LogMessage) -> tuple[bool, float]:

@@ -120,7 +120,7 @@ def save(
         probe_traces.remove(directory / "logs")
     has_failed_requests = any(figures.has_failed_requests for figures in final_run.figures)
     if final_run.verdict != "passed" or has_failed_requests:
-        observed.save_log(caretaker.read_warnings(lab.now), directory)
+        observed.save_log(caretaker.read_warnings(lab.now, final_run.faults), directory)
     # More secrets are known by now.
     logs.mask_file(directory / COMMANDS_FILE)
     private_hosts.save(directory)

@@ -17,7 +17,7 @@ from kubedrill.drill.faults.errors import FaultRefused
 from kubedrill.drill.faults.model import Fault, OnNode
 from kubedrill.drill.probes.manifest import NAMESPACE
 from kubedrill.drill.results.observed import LogLine
-from kubedrill.drill.results.run import Run
+from kubedrill.drill.results.run import FaultSpan, Run
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.lab_parts.entering import must_be_entered
@@ -290,7 +290,9 @@ class RemoteCaretaker(Caretaker):
     def keep_logs(self, folder: Path) -> None:
         """Keep nothing: the API has no logs of nodes."""
 
-    def read_warnings(self, now: Callable[[], float]) -> Sequence[LogLine]:
+    def read_warnings(
+        self, now: Callable[[], float], faults: Sequence[FaultSpan]
+    ) -> Sequence[LogLine]:
         return ()
 
     def record(self, run: Run, taken: TimeAndLoad) -> None:

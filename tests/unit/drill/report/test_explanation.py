@@ -142,6 +142,26 @@ def test_new_messages_come_first_and_repetitions_are_counted() -> None:
     assert left_out == 0
 
 
+def test_many_noisy_components_leave_room_for_a_late_one() -> None:
+    noise = [LogLine(11, "a", source, text) for source in "abcdefg" for text in "abcdefghijk"]
+    messages, _ = logs.select([*noise, LogLine(20, "a", "etcd", "no space")], (10, 30))
+    assert messages[-1].first.source == "etcd"
+
+
+def test_the_page_names_the_cuts_of_logs_that_reach_into_an_outage(tmp_path: Path) -> None:
+    run, context = lose_requests((10.2, 31))
+    observed.save(DEAD_WORKER, tmp_path)
+    cuts = [
+        LogLine(-1, "worker-2", "kubelet", "", omitted=700, until=15),
+        LogLine(500, "worker-2", "etcd", "", omitted=9, until=600),
+    ]
+    observed.save_log(cuts, tmp_path)
+    html = page.render(run, context.samples, stored.read(run, tmp_path))
+    assert "The log of kubelet on worker-2 was cut: it lacks 700 of its lines" in html
+    assert "The log of etcd" not in html
+    assert "components meanwhile (0)" in html
+
+
 @pytest.mark.parametrize("publishes_all", [False, True])
 def test_a_published_run_has_logs_only_if_asked(tmp_path: Path, publishes_all: bool) -> None:
     run, context = lose_requests((10.2, 31))

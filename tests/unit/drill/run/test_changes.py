@@ -159,7 +159,7 @@ def test_of_a_shared_cluster_only_the_watched_services_are_recorded(
         requests.append((path.partition("/namespaces/")[2], options["labels"]))
         yield from ()
 
-    api = SimpleNamespace(changes=watch)
+    api = SimpleNamespace(changes=watch, read_version=str)
     cluster = SimpleNamespace(is_shared=True, nodes=(), open_api=lambda timeout: api)
     recorder = HistoryRecorder(cast(Cluster, cluster), float)
     recorder.services = [ServiceSelector("own-web", "default", {"app": "web"}, "web")]
@@ -184,7 +184,7 @@ def test_log_lines_get_the_runs_clock_and_lose_secrets_and_variables() -> None:
     output = (
         "1000.5 kubelet[7]: E0106 05:44:32.123456   7 manager.go:12] bad "
         "&Container{Name:web,Env:[]EnvVar{EnvVar{Value:VARIABLE,},},} start failed: opensesame\n"
-        "/var/log/pods/kube-system_etcd-a_1/etcd/0.log 1970-01-01T00:16:42.5Z stderr F "
+        "/var/log/pods/kube-system_etcd-a_1/etcd 1970-01-01T00:16:42.5Z stderr F "
         '{"level":"warn","ts":"1970","msg":"alarm raised"}\n'
         "1010.0\n"
     )
