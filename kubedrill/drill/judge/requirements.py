@@ -27,6 +27,7 @@ from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import (
     Cause,
+    Expectation,
     ProbeFigures,
     ProbeInfo,
     Requirement,
@@ -263,9 +264,11 @@ def _make_rule(kind: str, restored: Restored | None) -> dict[str, Any]:
     return {"kind": kind}
 
 
-def missed_expectation(error: str) -> Requirement:
+def missed_expectation(error: str, expected: Expectation | None = None) -> Requirement:
     """Return the missed requirement of a drill that ended with this `Unmet`."""
-    return Requirement("what the drill expects happens", error, False, {"kind": EXPECTATION})
+    values = {"what": expected.what, "limit": expected.within} if expected else {}
+    rule = {"kind": EXPECTATION}
+    return Requirement("what the drill expects happens", error, False, rule, found=values)
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:

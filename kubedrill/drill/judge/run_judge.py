@@ -53,6 +53,7 @@ def judge_run(run: Run, record: RunRecord, measured: Measurements) -> JudgedRun:
         figures=figures,
         requirements=tuple(requirements),
         ended=ending.error,
+        lacks_precondition=ending.is_precondition,
         cause=judged.cause,
         overload=judged.overload,
         lanes_in_reason=judged.probes,

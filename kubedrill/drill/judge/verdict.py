@@ -19,7 +19,7 @@ from kubedrill.drill.judge.requirements import (
     mark_undecided,
     missed_expectation,
 )
-from kubedrill.drill.results.run import Cause, Overload, Requirement, Verdict
+from kubedrill.drill.results.run import Cause, Expectation, Overload, Requirement, Verdict
 from kubedrill.system.terminal.console import several
 
 VoidedPart = Literal["all", "samples", "unexplained", "nothing"]
@@ -30,11 +30,15 @@ class DrillStop(Exception):
 
     Args:
         wait: the wait that has run out, if mere slowness may be the cause.
+
+    Attributes:
+        expected: the state that never came, if `Lab.expect` has raised this error.
     """
 
     def __init__(self, reason: str = "", wait: Wait | None = None) -> None:
         super().__init__(reason)
         self._wait = wait
+        self.expected: Expectation | None = None
 
     @property
     def wait(self) -> Wait | None:
@@ -52,6 +56,10 @@ class Inconclusive(DrillStop):
 
     A precondition, the set-up, a probe or an undo has failed.
     """
+
+
+class UnmetPrecondition(Inconclusive):
+    """The cluster is not as the drill needs it."""
 
 
 class InterruptedWithResults(KeyboardInterrupt):
@@ -83,11 +91,13 @@ class Ending:
     spoils: VoidedPart = "all"
     wait: Wait | None = None
     is_after_sampling: bool = False
+    is_precondition: bool = False
 
     @classmethod
     def of(cls, error: Inconclusive) -> Ending:
         """Return the ending of a function that stopped with this error."""
-        return cls(str(error), untrustworthy=True, wait=error.wait)
+        is_precondition = isinstance(error, UnmetPrecondition)
+        return cls(str(error), untrustworthy=True, wait=error.wait, is_precondition=is_precondition)
 
     def without_blame(self) -> Ending:
         """Return the ending of a drill that could not go on, for a reason outside its test."""

@@ -57,6 +57,11 @@ def migrate(report: dict[str, Any]) -> None:
         _migrate_to_format_2(report)
     if number < 3:
         _migrate_to_format_3(report)
+    # Before 0.12.0, only the event log told this: it had a line with the same text.
+    steps = report.get("steps", ())
+    report.setdefault(
+        "lacks_precondition", any(step["text"] == report.get("ended") for step in steps)
+    )
 
 
 def _migrate_to_format_2(report: dict[str, Any]) -> None:

@@ -615,6 +615,7 @@ class Run:
         cluster: the cluster's configuration.
         lanes: the probes that were sampled.
         ended: why the drill stopped early; empty if it ran to its end.
+        lacks_precondition: whether `ended` is a precondition of the drill that does not hold.
         targets: for each node that a fault targeted, why it was chosen.
         facts: named values that the drill has recorded for the report.
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples
@@ -644,6 +645,7 @@ class Run:
     figures: tuple[ProbeFigures, ...] = ()
     requirements: tuple[Requirement, ...] = ()
     ended: str = ""
+    lacks_precondition: bool = False
     targets: Mapping[str, str] = field(default_factory=dict)
     facts: Mapping[str, str] = field(default_factory=dict)
     cause: Cause = ""

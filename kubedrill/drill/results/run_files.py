@@ -44,6 +44,7 @@ _ATTRIBUTES = {
     "figures": "figures",
     "requirements": "requirements",
     "ended": "ended",
+    "lacks_precondition": "lacks_precondition",
     "targets": "targets",
     "facts": "facts",
     "cause": "cause",

@@ -33,7 +33,13 @@ from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, RequestLimit
 from kubedrill.drill.judge.load import Wait
-from kubedrill.drill.judge.verdict import DrillStop, Inconclusive, RunDoubt, Unmet
+from kubedrill.drill.judge.verdict import (
+    DrillStop,
+    Inconclusive,
+    RunDoubt,
+    Unmet,
+    UnmetPrecondition,
+)
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.results.run import Expectation, ProbeFigures, Requirement, Restored
 from kubedrill.drill.run import timeouts, workload
@@ -490,7 +496,8 @@ class Lab:
         try:
             state = self._waiter.expect(what, read, check, within, predicted, every)
         except DrillStop as error:
-            record.append(Expectation(what, within, None))
+            error.expected = Expectation(what, within, None)
+            record.append(error.expected)
             if is_drills_own:
                 self.internal.survived_waits.append(RunDoubt(str(error), wait=error.wait))
             raise
@@ -521,7 +528,7 @@ class Lab:
         holds, detail = check_results.describe(ok, measured)
         self._narrator.detail(f"{what}: {detail}", "say" if holds else "fail")
         if not holds:
-            raise Inconclusive(f"{what}: {detail}")
+            raise UnmetPrecondition(f"{what}: {detail}")
 
     def read[T](self, read: Callable[[], T], *, within: float = 30) -> T:
         """Call `read`, and retry it while the API does not respond. Raise TimedOut in the end."""

@@ -9,7 +9,7 @@ from kubedrill.cluster.kube.timers import Timers
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.drill.judge.limits import RECOVERY_TIME, RequestLimit
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
-from kubedrill.drill.results.run import Window
+from kubedrill.drill.results.run import Expectation, Window
 from kubedrill.drill.run import workload
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.controllers import workloads
@@ -163,7 +163,9 @@ class ComebackCheck:
             self.lost = last_absence.subject
             state = f"{self.limit:g} s after the last fault: {last_absence.state}"
             wait = error.wait and replace(error.wait, workloads=(self.lost,))
-            raise Unmet(f"{self.lost} never came back; {state}", wait) from error
+            loss = Unmet(f"{self.lost} never came back; {state}", wait)
+            loss.expected = Expectation(f"{self.lost} comes back", self.limit, None)
+            raise loss from error
 
     def require(self) -> None:
         """End the sampling, and require that no write was lost, and that the user's limits held."""

@@ -150,9 +150,7 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
 
 
 def has_unmet_precondition(run: Run) -> bool:
-    # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
-    reason = run.bare_reason
-    return run.verdict == "inconclusive" and any(step.text == reason for step in run.steps)
+    return run.verdict == "inconclusive" and run.lacks_precondition
 
 
 def _is_in_reason(problem: str, reason: str) -> bool:

@@ -24,6 +24,7 @@ _OUTAGE = "longest outage"
 _RECOVERY = "time to recover"
 _FAILED = "failed requests"
 _MAX_WIDTH = 30
+_MAX_NAME_WIDTH = 60
 
 
 def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None:
@@ -51,15 +52,25 @@ def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None
         if requirement.ok or values["lost"]:
             # A full `share_used` keeps this row from being dropped when the table is shortened.
             return LimitRow(mark, "writes lost", lost, "0", share_used=1)
-    # The verdict's sentence tells an `Unmet`, which has no name of its own.
     if requirement.kind == EXPECTATION:
-        return None
+        return _build_ending_row(run, requirement)
     # A requirement without a kind comes from `Lab.require`.
     if run.recorded.is_users and not requirement.kind:
         return LimitRow(
             mark, requirement.text, shorten(requirement.measured, _MAX_WIDTH, placeholder="...")
         )
     return None if requirement.ok else LimitRow(mark, requirement.text)
+
+
+def _build_ending_row(run: Run, requirement: Requirement) -> LimitRow | None:
+    """Return the row of the `Unmet` that ended a drill, unless the drill's own wait has one."""
+    mark = _MARKS[requirement.state]
+    values = requirement.found
+    if "what" not in values:
+        return LimitRow(mark, shorten(requirement.measured, _MAX_NAME_WIDTH, placeholder=" ..."))
+    if Expectation(values["what"], values["limit"], None) in run.recorded.expectations:
+        return None
+    return LimitRow(mark, values["what"], "never", f"{values['limit']:g} s")
 
 
 def build_expectation_row(run: Run, expectation: Expectation) -> LimitRow:

@@ -16,7 +16,7 @@ from kubedrill.drill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.load import Excuse, HostLoad, Wait
 from kubedrill.drill.judge.record import CheckedDemand, Demand, LimitDemand, Measurements
-from kubedrill.drill.judge.verdict import RunDoubt
+from kubedrill.drill.judge.verdict import DrillStop, RunDoubt
 from kubedrill.drill.results.run import (
     CutRecord,
     DrillFigure,
@@ -222,7 +222,9 @@ class LabInternals:
 
     def describe_failure(self, error: Exception) -> CheckedDemand:
         wait = timeouts.find_wait(error, self._lab.now())
-        return CheckedDemand(rules.missed_expectation(str(error)), (wait,) if wait else ())
+        expected = error.expected if isinstance(error, DrillStop) else None
+        requirement = rules.missed_expectation(str(error), expected)
+        return CheckedDemand(requirement, (wait,) if wait else ())
 
     def _explain_useless_samples(self, probe: str) -> tuple[str, str]:
         why_untested = self.services.untested_reasons.get(probe, "")

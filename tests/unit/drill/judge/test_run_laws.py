@@ -13,10 +13,11 @@ from seeds import seeds
 
 from kubedrill.apps.rehearsal.judge import verdict as rehearsal_verdict
 from kubedrill.drill.judge import requirements as rules
-from kubedrill.drill.judge.verdict import Ending, RunDoubt, judge
+from kubedrill.drill.judge.verdict import Ending, Inconclusive, RunDoubt, Unmet, judge
 from kubedrill.drill.judge.words import sentences
+from kubedrill.drill.report.summary import limit_table
 from kubedrill.drill.results.run import Requirement
-from kubedrill.drill.run import rejudge
+from kubedrill.drill.run import rejudge, workload
 from kubedrill.drill.run.lab import Lab
 
 world = run_world.world  # a fixture
@@ -125,3 +126,39 @@ def test_a_rehearsal_keeps_its_failure_unless_its_samples_are_in_doubt(
     run = rehearsal_verdict.judge(rehearsed.measured(rows), rehearsed.by_lane(rows), evidence)
     assert run.verdict == verdict
     assert "unhealthy" in run.reason or "broke off" in run.reason
+
+
+def give_up_in_a_helper(lab: Lab) -> None:
+    workload.await_hello(lab, replicas=2, within=7)
+
+
+def raise_unmet(_: Lab) -> None:
+    raise Unmet("the ledger is empty")
+
+
+@pytest.mark.parametrize("is_users", [False, True])
+@pytest.mark.parametrize("fail", [expect_in_vain, give_up_in_a_helper, raise_unmet])
+def test_the_requirement_that_decides_has_one_row(
+    world: World, fail: Callable[[Lab], None], is_users: bool
+) -> None:
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        lab.internal.is_users_drill = is_users
+        with lab.fault(KUBELET):
+            fail(lab)
+
+    run, _ = world.run(body)
+    (row,) = [row for row in limit_table.list_all_rows(run) if row.mark == "FAIL"]
+    assert row.name in run.reason
+
+
+def test_only_a_precondition_is_called_one(world: World) -> None:
+    def assume(lab: Lab) -> None:
+        lab.assume_true("there are two zones", False, "one")
+
+    def give_up(lab: Lab) -> None:
+        lab.say("the firewall blocked a server")
+        raise Inconclusive("the firewall blocked a server")
+
+    headlines = [sentences.headline(world.run(body)[0]) for body in (assume, give_up)]
+    assert ["precondition" in headline for headline in headlines] == [True, False]
