@@ -8,6 +8,7 @@ send their requests from inside the cluster. A probe is "silent" while none of i
 succeeds. Moments are in seconds since the start of the run, unless noted otherwise.
 """
 
+import inspect
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -15,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate
 
 from kubedrill.cluster.config import versions
+from kubedrill.system import paths
 
 # `scenario --list` and each run of pytest load this module, so it imports the settings late.
 if TYPE_CHECKING:
@@ -63,6 +65,7 @@ class Scenario:
         any_role: whether control planes count among those nodes. If so, the workers in `needs` are
             only those of a new cluster.
         chosen_workers: the number of workers that the user has asked for; 0 if none.
+        is_users: whether the drill is declared in the user's directory `scenarios`.
     """
 
     name: str
@@ -86,6 +89,7 @@ class Scenario:
     why: str = ""
     short_timers: bool = False
     searches: bool = False
+    is_users: bool = False
 
     @property
     def min_workers(self) -> int:
@@ -336,9 +340,17 @@ def scenario(
             why=why,
             short_timers=short_timers,
             searches=searches,
+            is_users=_is_users(body),
         )
 
     return declare
+
+
+def _is_users(function: Callable[..., object]) -> bool:
+    """Return whether a function is from a directory `scenarios` other than kubedrill's own."""
+    file = getattr(inspect.getmodule(function), "__file__", None) or ""
+    directory = Path(file).parent
+    return directory.name == "scenarios" and directory.parent != paths.repository()
 
 
 def _list_upgrade_conflicts(version: str) -> list[str]:

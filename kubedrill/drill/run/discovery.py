@@ -1,7 +1,6 @@
 """Find and import the Python files that declare drills, without pytest."""
 
 import importlib.util
-import inspect
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -51,14 +50,6 @@ def _imports_kubedrill(file: Path) -> bool:
     except OSError:  # such as a broken link
         return False
     return bool(_KUBEDRILL_IMPORT.search(source))
-
-
-def is_users(drill: Scenario) -> bool:
-    """Return whether a drill is from the user's directory `scenarios`."""
-    module = inspect.getmodule(drill.body)
-    file = getattr(module, "__file__", None) or ""
-    directory = Path(file).parent
-    return directory.name == built_in_directory().name and directory != built_in_directory()
 
 
 def allow_imports(directory: Path) -> None:
@@ -150,10 +141,5 @@ def without_replaced[T](found: Sequence[T], drill: Callable[[T], Scenario]) -> l
         found: drills, or objects that each contain a drill, such as pytest items.
         drill: returns the drill of an element.
     """
-
-    def is_built_in(item: T) -> bool:
-        function = inspect.unwrap(drill(item).body)
-        return Path(inspect.getfile(function)).parent == built_in_directory()
-
-    user_names = {drill(item).name for item in found if not is_built_in(item)}
-    return [item for item in found if not is_built_in(item) or drill(item).name not in user_names]
+    user_names = {drill(item).name for item in found if drill(item).is_users}
+    return [item for item in found if drill(item).is_users or drill(item).name not in user_names]

@@ -8,7 +8,7 @@ import contextlib
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial, wraps
+from functools import partial
 from typing import Any
 
 from kubedrill.cluster.config.spec import ClusterSpec
@@ -80,7 +80,7 @@ class SingleFault(Extension):
     def adapt_drill(self, drill: Scenario) -> Scenario:
         body: Callable[..., object] = drill.body
         body_with_fault = partial(body, harms=[causes.FAULTS[self.name]])
-        return replace(drill, body=wraps(body)(body_with_fault))
+        return replace(drill, body=body_with_fault)
 
 
 def widen(drill: Scenario, names: Sequence[str]) -> Scenario:

@@ -4,7 +4,7 @@ import annotationlib
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from functools import partial, wraps
+from functools import partial
 from typing import Any
 
 from kubedrill.cluster.config.spec import ClusterSpec
@@ -31,7 +31,7 @@ def with_runbook(drill: Scenario, runbook: Runbook) -> Scenario:
     A runbook cannot be undone, so the copy takes a running cluster only with `--name`.
     """
     body: Callable[..., object] = drill.body
-    body_with_runbook = wraps(body)(partial(body, runbook=runbook))
+    body_with_runbook = partial(body, runbook=runbook)
     # If the runbook is optional, the drill's title names faults that do not happen with one.
     title = drill.title if drill.runbook else _TITLE_WITH_RUNBOOK
     prefers = (*drill.prefers, "controlPlanes")  # a runbook suits its own cluster, of any size

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import partial, wraps
+from functools import partial
 
 from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.in_drills import pod_fates
@@ -103,7 +103,7 @@ class InstalledApplication(Extension):
 
 def _with_body(drill: Scenario, body: Callable[[Lab], object]) -> Scenario:
     # The module of the function tells a user's drill from a built-in one.
-    return replace(drill, body=wraps(drill.body)(body))
+    return replace(drill, body=body)
 
 
 def _filter_checks(

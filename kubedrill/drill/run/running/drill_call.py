@@ -15,7 +15,7 @@ from kubedrill.drill.judge.verdict import (
     InterruptedWithResults,
     Unmet,
 )
-from kubedrill.drill.run import Scenario, discovery, timeouts
+from kubedrill.drill.run import Scenario, timeouts
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.lab_parts import entering
 from kubedrill.drill.run.output import mistakes
@@ -46,7 +46,7 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         for limit in watching.parse_limits()
     ]
     lab.probe_limits.short_grace = production_timers.find_short_grace(drill, lab)
-    lab.internal.is_users_drill = discovery.is_users(drill)
+    lab.internal.is_users_drill = drill.is_users
     try:
         _claim_control_plane(drill, lab)
         for service in watching.services:
@@ -99,7 +99,7 @@ def _check_faults_began(
         first = unentered_calls[0]
         mistake = f"{first.function}(...) breaks nothing; put `with` before it"
         return Ending.of(Inconclusive(f"{first.file}, line {first.line}: {mistake}"))
-    if not calls and not ending.error and discovery.is_users(drill):
+    if not calls and not ending.error and drill.is_users:
         lab.note("this drill has injected no fault")
     return ending
 

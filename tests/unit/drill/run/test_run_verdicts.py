@@ -120,14 +120,25 @@ def test_a_fault_may_be_entered_later(world: World) -> None:
     assert world.run(body)[0].verdict == "passed"
 
 
-def test_a_users_drill_without_a_fault_says_so(world: World, tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_wrapped", [False, True])
+def test_a_users_drill_without_a_fault_says_so(
+    world: World, tmp_path: Path, is_wrapped: bool
+) -> None:
     file = tmp_path / "scenarios" / "mine.py"
     file.parent.mkdir()
     file.write_text(
-        "def body(lab):\n    lab.baseline(0)\n    lab.require('all is well', True, 1)\n"
+        "from kubedrill.api import scenario\n@scenario()\n"
+        "def a_drill(lab):\n    lab.baseline(0)\n    lab.require('all is well', True, 1)\n"
     )
-    done, _ = world.run(discovery.load(file).body)
+    (declared,) = discovery.import_drills(file)
+
+    def wrapper(lab: Lab) -> None:
+        declared.body(lab)
+
+    drill = replace(declared, body=wrapper) if is_wrapped else declared
+    done, _ = runner.run(drill, world.cluster, Console(), parts=world.parts)
     assert (done.verdict, done.notes) == ("passed", ("this drill has injected no fault",))
+    assert done.recorded.is_users
 
 
 class TestVerdicts:
