@@ -58,6 +58,12 @@ class Summary:
         """Record a drill as interrupted. Its real outcome replaces that when the drill ends."""
         self._record_outcome(nodeid, replace(self._outcomes[nodeid], verdict=outcomes.INTERRUPTED))
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> None:
+        """Let a drill tell the parent a result before its end."""
+        if isinstance(item, DrillItem):
+            item.on_early_result = lambda run, path: self._reply(_convert_run(item, run, path))
+
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]

@@ -162,7 +162,8 @@ class _Recorder:
         self._ledger = ledger
         self._part = _begin_part(request.plan)
         self._older_lines = set(history.read_lines())
-        self._results_by_report: dict[Path, CellResult] = {}
+        # Not by report: a search rewrites that of its failure when the shrinking has ended.
+        self._results_by_outcome: dict[DrillOutcome, CellResult] = {}
 
     def try_to_save(self) -> None:
         """Save the part. A full disk ends no drill: the last save tries again, and reports it."""
@@ -212,7 +213,7 @@ class _Recorder:
         result = cell_results.build_result(cell, outcome)
         if outcome.report is None:
             return result
-        if outcome.report not in self._results_by_report:
+        if outcome not in self._results_by_outcome:
             source = outcome.report.parent
             try:
                 PRIVATE.add(private_hosts.load(source))  # the run's process has found more
@@ -224,8 +225,8 @@ class _Recorder:
             except (OSError, ValueError) as error:  # the verdict must not be lost with its report
                 sentence = f"{result.sentence} (its report was not copied: {error})"
                 return replace(result, sentence=sentence, report="")
-            self._results_by_report[outcome.report] = result
-        return self._results_by_report[outcome.report]
+            self._results_by_outcome[outcome] = result
+        return self._results_by_outcome[outcome]
 
     def _select_history(self) -> str:
         """Return the history's lines of runs since this part began."""

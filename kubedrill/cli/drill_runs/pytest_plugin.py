@@ -5,7 +5,7 @@ pytest always loads this plugin, so slow modules are imported inside the functio
 
 import argparse
 import contextlib
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -111,6 +111,8 @@ class DrillItem(pytest.Item):
         self.drill = extension.adapt_drill(drill, request.extensions)
         # The run and its directory, once there is one.
         self.ended: tuple[Run, Path] | None = None
+        # Is called with a result that must count even if this process is killed before the end.
+        self.on_early_result: Callable[[Run, Path], None] = lambda _run, _directory: None
         # What the drill would do, after a dry run.
         self.plan: dry_run.Stopped | None = None
         # `--repeat` and `--compare` set these for each of their runs (cli/drill_series.py).
@@ -170,11 +172,15 @@ class DrillItem(pytest.Item):
                 self.pool.prepare(cluster, self.request.extensions)
             return cluster
 
+        def keep_failure(run: Run, directory: Path) -> None:
+            self.ended = run, directory
+            self.on_early_result(run, directory)
+
         self.shows_result = False
         search = ClusterSearch(
             self.drill, self.request, self.pool, get_prepared_cluster, self._run_on
         )
-        run, directory = search.run()
+        run, directory = search.run(keep_failure)
         return search.cluster, run, directory
 
     def _skip_unless_named(self) -> None:

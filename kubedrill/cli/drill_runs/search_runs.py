@@ -1,11 +1,12 @@
 """Run the drill `explore`: its rounds and replays are runs, and one of them gets the verdict."""
 
+import contextlib
 import secrets
 import shutil
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial, wraps
+from functools import partial
 from pathlib import Path
 
 from kubedrill.cli.drill_runs.request import DrillRequest
@@ -75,11 +76,16 @@ class ClusterSearch:
         self.cluster = get_cluster()
         self._deadline = time.monotonic() + 60 * request.search.minutes
 
-    def run(self) -> tuple[Run, Path]:
-        """Search, and print the result. Return the run that shows it, and its directory."""
+    def run(self, announce_failure: Callable[[Run, Path], None]) -> tuple[Run, Path]:
+        """Search, and print the result. Return the run that shows it, and its directory.
+
+        Args:
+            announce_failure: gets the failed round before the shrinking, which takes so long that
+                this process may be killed meanwhile.
+        """
         line = self._request.command_line
         command_line.remember(replace(line, flags={**line.flags, "seed": self._seed}))
-        all_steps = self._plan_steps()
+        all_steps = self.plan_steps()
         self._console.say(
             f"the seed is {self._seed}; of {several(len(all_steps), 'step')}, "
             f"as many are played as fit into {self._request.search.minutes:g} minutes"
@@ -87,17 +93,27 @@ class ClusterSearch:
         result = SearchResult(self._seed, len(all_steps), method.explore(all_steps, self))
         if result.exploration.is_interrupted:
             raise runner.InterruptedAfterReport(*self._conclude(result))
-        last_round = result.exploration.rounds[-1]
-        if last_round.verdict == "failed" and result.exploration.history:
-            try:
-                shortest = method.shrink(result.exploration.history, self)
-            except KeyboardInterrupt as interruption:
-                ended = self._conclude(result)
-                raise runner.InterruptedAfterReport(*ended) from interruption
-            result = replace(result, is_shrunk=True, shortest=shortest)
-        return self._conclude(result)
+        if result.verdict != "failed" or not result.exploration.history:
+            return self._conclude(result)
+        announce_failure(conclusion.build_run(result, advice=""), result.deciding.directory)
+        return self._shrink_and_conclude(result)
 
-    def _plan_steps(self) -> list[SearchStep]:
+    def _shrink_and_conclude(self, result: SearchResult) -> tuple[Run, Path]:
+        result = replace(result, shrinking="broken off")
+        try:
+            for shortest in method.shrink(result.exploration.history, self):
+                result = replace(result, shortest=shortest)
+        except KeyboardInterrupt as interruption:
+            raise runner.InterruptedAfterReport(*self._conclude(result)) from interruption
+        # No error undoes the failure. The skip of a drill is no `Exception`.
+        except BaseException as error:  # noqa: BLE001
+            reason = str(error) or type(error).__name__
+            for line in f"the shrinking broke off: {reason}".splitlines():
+                self._console.say(printable(line))
+            return self._conclude(result)
+        return self._conclude(replace(result, shrinking="finished"))
+
+    def plan_steps(self) -> list[SearchStep]:
         with runner.setting_up(self.cluster, self._console) as lab:
             holders = lab.read(partial(roles.read, lab))
         first, *others = (node.name for node in self.cluster.nodes)
@@ -137,7 +153,7 @@ class ClusterSearch:
 
     def _play(self, search_round: SearchRound) -> PlayedRound[RoundReport]:
         body: Callable[..., object] = self._drill.body
-        drill = replace(self._drill, body=wraps(body)(partial(body, steps=search_round)))
+        drill = replace(self._drill, body=partial(body, steps=search_round))
         parts = runner.Parts(Lab, Monitor, _TrendlessCaretaker)
         run, directory = self._run_drill(drill, self.cluster, parts)
         self._console.say(printable(f"{run.verdict}: {sentences.describe_verdict(run)}"))
@@ -145,8 +161,20 @@ class ClusterSearch:
 
     def _conclude(self, result: SearchResult) -> tuple[Run, Path]:
         directory = result.deciding.directory
-        advice = self._save_drill(result, result.shortest.steps) if result.shortest else ""
-        run = conclusion.save(result, advice)
+        advice = ""
+        if result.shortest:
+            try:
+                advice = self._save_drill(result, result.shortest.steps)
+            except OSError as error:
+                self._console.say(f"the drill that repeats the failure was not saved: {error}")
+        run = conclusion.build_run(result, advice)
+        try:
+            conclusion.save(run, directory)
+        except OSError as error:
+            # The old page may be that of a round that has passed, in a search that has not.
+            if run.verdict != "failed":
+                raise
+            self._console.say(f"the page shows only the failed round, and not the search: {error}")
         result_screen.show(run, directory, self._console)
         return run, directory
 
@@ -166,7 +194,8 @@ class ClusterSearch:
             except OSError as error:
                 self._console.say(f"the drill is only beside the report: {error}")
             else:
-                shutil.copy(file, directory)
+                with contextlib.suppress(OSError):  # the advice needs no copy
+                    shutil.copy(file, directory)
                 return f"the drill {file} repeats it"
         file = found_drill.save(directory, self._seed, render_as)
         return f"the drill {file.name} repeats it; copy it from beside the report to scenarios/"

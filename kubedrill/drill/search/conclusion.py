@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import writer
@@ -27,13 +27,13 @@ class SearchResult:
 
     Args:
         possible: the number of steps that it could have played.
-        is_shrunk: whether the shrinking has run to its end.
+        shrinking: how the shrinking has ended; None if it has not begun.
     """
 
     seed: int
     possible: int
     exploration: Exploration[RoundReport]
-    is_shrunk: bool = False
+    shrinking: Literal["finished", "broken off"] | None = None
     shortest: Shortest[RoundReport] | None = None
 
     @property
@@ -69,17 +69,20 @@ class SearchResult:
         return f"{ending} {count}, {doubted} of them without a verdict (seed {self.seed})"
 
     def _describe_replays(self) -> str:
-        if self.shortest:
+        words = ""
+        if self.shortest and self.shortest.replays:
             replays = self.shortest.replays
             words = f"; {replays.count('failed')} of {len(replays)} replays failed"
-            doubted = replays.count("inconclusive")
-            return f"{words}, and {doubted} had no verdict" if doubted else words
-        return "; no replay failed" if self.is_shrunk else "; not replayed"
+            if doubted := replays.count("inconclusive"):
+                words += f", and {doubted} had no verdict"
+        if self.shrinking == "broken off":
+            return f"{words}; the shrinking broke off"
+        return words or ("; no replay failed" if self.shrinking else "; not replayed")
 
 
-def save(result: SearchResult, advice: str) -> Run:
-    """Rewrite the report of the deciding round with the search's verdict, and return its run."""
-    run, directory, _ = result.deciding
+def build_run(result: SearchResult, advice: str) -> Run:
+    """Return the run of the deciding round with the search's verdict."""
+    run = result.deciding.run
     exploration = result.exploration
     record = SearchRecord(
         result.sentence,
@@ -91,7 +94,7 @@ def save(result: SearchResult, advice: str) -> Run:
         advice=advice,
     )
     is_cut_short = exploration.is_interrupted and result.verdict == "inconclusive"
-    run = replace(
+    return replace(
         run,
         verdict=result.verdict,
         cause=run.cause or ("other" if result.verdict == "inconclusive" else ""),
@@ -101,10 +104,13 @@ def save(result: SearchResult, advice: str) -> Run:
         # The last run of the same command is only another round.
         invocation=replace(run.invocation, previous="", is_cut_short=is_cut_short),
     )
+
+
+def save(run: Run, directory: Path) -> None:
+    """Rewrite the report of a round. If that fails, its old files stay."""
     samples = {item.lane: run_files.read_samples(directory, item.lane) for item in run.figures}
     with paths.staging(directory, {run_files.FILE: run_files.render(run)}):
         writer.write(run, samples, directory)
-    return run
 
 
 def _note_other_rounds(result: SearchResult) -> list[str]:

@@ -1,7 +1,7 @@
 """Play steps until one fails, and find the shortest sequence that still fails."""
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from kubedrill.drill.results.run import Verdict
@@ -108,8 +108,12 @@ class Shortest[Evidence]:
     replays: tuple[Verdict, ...]
 
 
-def shrink[Evidence](history: Steps, world: SearchWorld[Evidence]) -> Shortest[Evidence] | None:
-    """Shorten the steps that led to a failure, and replay them; None if they never fail again."""
+def shrink[Evidence](history: Steps, world: SearchWorld[Evidence]) -> Iterator[Shortest[Evidence]]:
+    """Shorten the steps that led to a failure, and replay them.
+
+    Yield the result so far whenever it changes, since any round may raise. If the steps never fail
+    again, yield nothing.
+    """
     tries: dict[Steps, PlayedRound[Evidence]] = {}
 
     def fails(steps: Steps) -> bool:
@@ -117,17 +121,20 @@ def shrink[Evidence](history: Steps, world: SearchWorld[Evidence]) -> Shortest[E
             tries[steps] = world.replay(steps, f"shrinking, try {len(tries) + 1}")
         return steps in tries and tries[steps].verdict == "failed"
 
-    shortest = _find_first(_list_beginnings(history), fails)
-    if not shortest:
-        return None
-    # A sequence may fail before its last step.
-    while shorter := _find_first(_list_shorter(shortest, tries[shortest].steps), fails):
-        shortest = shorter
-    replays = [
-        world.replay(shortest, f"replay {number} of {REPLAYS}") for number in range(1, REPLAYS + 1)
-    ]
-    failures = [played for played in (tries[shortest], *replays) if played.verdict == "failed"]
-    return Shortest(shortest, failures[-1], tuple(played.verdict for played in replays))
+    shortest = None
+    shorter = _find_first(_list_beginnings(history), fails)
+    while shorter:
+        shortest = Shortest(shorter, tries[shorter], replays=())
+        yield shortest
+        # A sequence may fail before its last step.
+        shorter = _find_first(_list_shorter(shorter, tries[shorter].steps), fails)
+    if shortest is None:
+        return
+    for number in range(1, REPLAYS + 1):
+        played = world.replay(shortest.steps, f"replay {number} of {REPLAYS}")
+        failure = played if played.verdict == "failed" else shortest.failure
+        shortest = replace(shortest, failure=failure, replays=(*shortest.replays, played.verdict))
+        yield shortest
 
 
 def _find_first(sequences: Iterator[Steps], fails: Callable[[Steps], bool]) -> Steps:

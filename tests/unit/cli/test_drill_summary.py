@@ -233,3 +233,24 @@ def test_a_long_reason_is_shortened_and_what_did_not_run_has_no_time() -> None:
     assert len(first) < 160
     assert second == "long-name  skipped          slow: --slow"
     assert count == "2 drills: 1 failed, 1 skipped"
+
+
+KILLED_SEARCH = """
+import functools, os, pathlib, signal
+from kubedrill.cli.drill_runs.search_runs import ClusterSearch
+from kubedrill.drill.results.run import Run
+
+def find_and_die(search, announce_failure):
+    announce_failure(Run("a", "", "failed", "why", "", 1, {}, "", ""), pathlib.Path("/runs/a"))
+    os.kill(os.getpid(), signal.SIGKILL)
+
+ClusterSearch.run = find_and_die
+scenario = functools.partial(scenario, searches=True)
+"""
+
+
+@pytest.mark.thorough
+def test_a_search_that_is_killed_while_it_shrinks_has_failed(tmp_path: Path) -> None:
+    result = invoke(tmp_path, KILLED_SEARCH, a="searches")
+    assert "signal 9 ended the drills" in result.stdout
+    assert result.status == 1

@@ -4,6 +4,7 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -11,14 +12,20 @@ import report_demo
 from search_world import WeakWorld, draw_roles
 from seeds import seeds
 
+from kubedrill.cli.drill_runs.request import DrillRequest
+from kubedrill.cli.drill_runs.search_runs import ClusterSearch
+from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.drill.report import writer
 from kubedrill.drill.report.summary import compose, stored
 from kubedrill.drill.results import run_files
-from kubedrill.drill.results.run import Verdict
+from kubedrill.drill.results.run import Run, Verdict
+from kubedrill.drill.run import Scenario, runner
 from kubedrill.drill.search import conclusion, method, steps
 from kubedrill.drill.search.conclusion import RoundReport, SearchResult
 from kubedrill.drill.search.method import Exploration, PlayedRound, Shortest, Steps
 from kubedrill.drill.search.steps import SearchStep
+from kubedrill.system.errors import KubedrillError
+from kubedrill.system.terminal.console import Console
 
 
 def draw_order(seed: int) -> list[SearchStep]:
@@ -29,10 +36,14 @@ def failing_if(is_broken: Callable[[Steps], bool]) -> WeakWorld:
     return WeakWorld(lambda history: "failed" if is_broken(history) else "passed")
 
 
+def shrink(history: Steps, world: WeakWorld) -> Shortest[int] | None:
+    return [None, *method.shrink(history, world)][-1]
+
+
 def find(order: list[SearchStep], world: WeakWorld) -> Shortest[int] | None:
     exploration = method.explore(order, world)
     assert exploration.rounds[-1].verdict == "failed"
-    return method.shrink(exploration.history, world)
+    return shrink(exploration.history, world)
 
 
 @seeds(25)
@@ -78,7 +89,7 @@ def test_only_a_sequence_that_has_failed_is_reported_however_chance_falls(seed: 
         return verdict
 
     world = WeakWorld(judge)
-    shortest = method.shrink(tuple(draw_order(seed)), world)
+    shortest = shrink(tuple(draw_order(seed)), world)
     assert len(world.replayed) <= method.MAX_TRIES + method.REPLAYS
     assert bool(shortest) == bool(failed_histories)
     if shortest:
@@ -137,9 +148,9 @@ def test_the_stored_report_has_the_verdict_of_the_whole_search(
     tmp_path: Path, rounds: list[tuple[Verdict, int]], headline: str
 ) -> None:
     played = [save_round(tmp_path / str(index), *item) for index, item in enumerate(rounds)]
-    result = SearchResult(7, 60, Exploration(played), is_shrunk=True)
-    conclusion.save(result, advice="")
+    result = SearchResult(7, 60, Exploration(played), shrinking="finished")
     directory = result.deciding.directory
+    conclusion.save(conclusion.build_run(result, advice=""), directory)
     run = run_files.load(directory)
     assert compose.summarize(run, stored.read(run, directory)).headline == headline
     assert headline.partition(": ")[2] in (directory / "index.html").read_text()
@@ -162,7 +173,7 @@ def test_an_interrupted_search_counts_its_steps_and_is_no_pass(
             return rounds.pop(0)
 
     exploration = method.explore(draw_order(1), InterruptedWorld(lambda _: "passed"))
-    run = conclusion.save(SearchResult(7, 60, exploration), advice="")
+    run = conclusion.build_run(SearchResult(7, 60, exploration), advice="")
     assert run.verdict == "inconclusive"
     assert run.invocation.is_cut_short
     assert run.recorded.search.sentence.startswith(f"interrupted after {count} of 60 steps")
@@ -170,16 +181,94 @@ def test_an_interrupted_search_counts_its_steps_and_is_no_pass(
 
 def test_the_page_of_one_round_says_which_steps_it_shows(tmp_path: Path) -> None:
     rounds = [save_round(tmp_path / "1", "passed", 10), save_round(tmp_path / "2", "passed", 5)]
-    run = conclusion.save(SearchResult(7, 60, Exploration(rounds)), advice="")
+    run = conclusion.build_run(SearchResult(7, 60, Exploration(rounds)), advice="")
     assert "show only 5 steps, from step 11 on" in run.remarks[-1]
 
 
 def test_a_shrunk_failure_is_shown_with_its_last_failed_replay(tmp_path: Path) -> None:
     first, replay = (save_round(tmp_path / name, "failed", 5) for name in ("first", "replay"))
     shortest = Shortest(replay.steps[:2], replay, ("failed", "inconclusive", "failed"))
-    result = SearchResult(7, 60, Exploration([first]), is_shrunk=True, shortest=shortest)
+    result = SearchResult(7, 60, Exploration([first]), shrinking="finished", shortest=shortest)
     assert result.deciding.directory.name == "replay"
     assert result.sentence == (
         "shop/db never came back, after 2 of 5 steps "
         "(seed 7; 2 of 3 replays failed, and 1 had no verdict)"
     )
+
+
+class BrokenSearch(ClusterSearch):
+    """Its first round fails, and so do some replays. The next replay raises an error."""
+
+    def __init__(self, directory: Path, replays: int, error: BaseException) -> None:
+        pool: Any = SimpleNamespace(console=Console())
+        cluster: Any = SimpleNamespace(spec=ClusterSpec())
+        drill = Scenario("explore", "", "", print)
+        super().__init__(drill, DrillRequest(), pool, lambda: cluster, pytest.fail)
+        self.first = save_round(directory / "first", "failed", 1)
+        self.replays = [save_round(directory / "replay", "failed", 1)] * replays
+        self.error = error
+        self.announced: list[tuple[str, Path]] = []
+
+    def announce(self, run: Run, directory: Path) -> None:
+        self.announced.append((run.verdict, directory))
+
+    def plan_steps(self) -> list[SearchStep]:
+        return draw_order(1)
+
+    def play_round(self, pending: Sequence[SearchStep]) -> PlayedRound[RoundReport]:
+        return self.first
+
+    def replay(self, steps: Steps, purpose: str) -> PlayedRound[RoundReport]:
+        assert self.announced == [("failed", self.first.evidence.directory)]
+        if not self.replays:
+            raise self.error
+        return self.replays.pop()
+
+
+@pytest.mark.parametrize(
+    "error", [KubedrillError("no cluster"), ValueError("a bug"), pytest.skip.Exception("no VMs")]
+)
+@pytest.mark.parametrize(
+    ("replays", "page", "ending"),
+    [
+        (0, "first", "; the shrinking broke off)"),
+        (1, "replay", "; the shrinking broke off)"),
+        (2, "replay", "; 1 of 1 replays failed; the shrinking broke off)"),
+    ],
+)
+def test_a_failure_outlives_an_error_in_the_shrinking(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    error: BaseException,
+    replays: int,
+    page: str,
+    ending: str,
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    search = BrokenSearch(tmp_path, replays, error)
+    run, directory = search.run(search.announce)
+    assert (run.verdict, directory.name) == ("failed", page)
+    assert run_files.load(directory).recorded.search.sentence.endswith(ending)
+    assert len(list(tmp_path.glob("scenarios/found_*.py"))) == bool(replays)
+    assert f"the shrinking broke off: {error}" in capsys.readouterr().out
+
+
+def test_a_failure_keeps_its_page_if_that_cannot_be_rewritten(tmp_path: Path) -> None:
+    search = BrokenSearch(tmp_path, 0, KubedrillError("no cluster"))
+    blocked = tmp_path / "first" / "junit.xml"
+    blocked.unlink()
+    (blocked / "in the way").mkdir(parents=True)
+    run, directory = search.run(search.announce)
+    assert run.verdict == run_files.load(directory).verdict == "failed"
+    assert "the round is failed" in (directory / "index.html").read_text()
+
+
+def test_ctrl_c_in_the_shrinking_keeps_the_shortest_failure_so_far(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    search = BrokenSearch(tmp_path, 1, KeyboardInterrupt())
+    with pytest.raises(runner.InterruptedAfterReport) as raised:
+        search.run(search.announce)
+    assert (raised.value.run.verdict, raised.value.directory.name) == ("failed", "replay")
