@@ -61,10 +61,10 @@ def run_jobs(
         _print_table(console, judged)
         for problem in ledger.problems:
             console.line(problem)
-    worst = outcomes.find_worst({outcome.verdict for outcome in judged})
-    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else worst
-    if ledger.problems and verdict in (outcomes.PASSED, outcomes.INCONCLUSIVE):
-        verdict = outcomes.ERROR
+    verdicts = [outcome.verdict for outcome in judged]
+    if ledger.problems:
+        verdicts.append(outcomes.ERROR)
+    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.find_worst(verdicts)
     if part and (part.shard or part.job):
         console.line(f"the jobs of this part alone, which give its exit status: {verdict}")
     return outcomes.EXIT_STATUS[verdict]

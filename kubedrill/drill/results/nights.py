@@ -25,7 +25,7 @@ HISTORY = "history.jsonl"
 # A cell's row, and its axes with their values. It is the same each night, unlike the cell's job.
 CellKey = tuple[str, tuple[tuple[str, str], ...]]
 CellVerdict = Literal["passed", "inconclusive", "error", "failed", "interrupted", "not run"]
-# The verdicts of a drill that has come to its end, the best first.
+# The verdicts of a drill that has come to its end.
 FINAL_VERDICTS = (outcomes.PASSED, outcomes.INCONCLUSIVE, outcomes.ERROR, outcomes.FAILED)
 
 
@@ -144,8 +144,7 @@ def judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
 
 def select_worst(results: Sequence[CellResult]) -> CellResult:
     """Return the result that counts for a cell with several runs: no pass makes up for another."""
-    worst_first = ("failed", "error", "interrupted", "not run", "inconclusive", "passed")
-    return min(results, key=lambda result: worst_first.index(result.verdict))
+    return max(results, key=lambda result: outcomes.rank(result.verdict))
 
 
 def save_part(part: NightPart, directory: Path) -> None:

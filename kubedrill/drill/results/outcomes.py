@@ -1,6 +1,6 @@
 """The outcome of each drill that a command was asked to run, even if it left no report."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,6 +18,11 @@ PLANNED = "planned"
 # The exit statuses of all commands that give a verdict. If the command itself got a signal, it ends
 # with 128 plus that signal's number instead. INTERRUPTED remains for a shard that is joined later.
 EXIT_STATUS = {PASSED: 0, PLANNED: 0, FAILED: 1, ERROR: 2, INTERRUPTED: 2, INCONCLUSIVE: 3}
+# The one ranking of outcomes. Those with the same exit status are neighbours, so a worse outcome
+# never gives a milder status.
+WORST_FIRST = (FAILED, ERROR, INTERRUPTED, NOT_RUN, INCONCLUSIVE, PLANNED, PASSED, SKIPPED)
+# The verdict of a command whose worst outcome has no exit status of its own.
+_COUNTS_AS = {NOT_RUN: ERROR, SKIPPED: INCONCLUSIVE}
 
 
 @dataclass(frozen=True)
@@ -67,13 +72,12 @@ def combine(outcomes: Sequence[DrillOutcome]) -> str:
     return find_worst({ERROR if outcome.is_error else outcome.verdict for outcome in outcomes})
 
 
-def find_worst(verdicts: Collection[str]) -> str:
-    for verdict in (INTERRUPTED, FAILED, ERROR, INCONCLUSIVE):
-        if verdict in verdicts:
-            return verdict
-    if NOT_RUN in verdicts:
-        return ERROR
-    for verdict in (PLANNED, PASSED):
-        if verdict in verdicts:
-            return verdict
-    return INCONCLUSIVE
+def find_worst(verdicts: Iterable[str]) -> str:
+    """Return the key of `EXIT_STATUS` for some outcomes; INCONCLUSIVE if there are none."""
+    worst = max(verdicts, key=rank, default=SKIPPED)
+    return _COUNTS_AS.get(worst, worst)
+
+
+def rank(verdict: str) -> int:
+    """Return a number that is higher for a worse outcome."""
+    return -WORST_FIRST.index(verdict)

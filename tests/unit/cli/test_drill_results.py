@@ -259,10 +259,11 @@ class TestDocument:
         (["skipped"], 3),
         (["not run"], 2),
         (["passed", "not run"], 2),
-        (["inconclusive", "not run"], 3),
+        (["inconclusive", "not run"], 2),
         (["inconclusive", "error"], 2),
         (["failed", "error"], 1),
-        (["failed", "interrupted"], 2),
+        (["failed", "interrupted"], 1),
+        (["inconclusive", "interrupted"], 2),
         ([], 3),
     ],
 )

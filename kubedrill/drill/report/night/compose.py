@@ -9,7 +9,7 @@ from kubedrill.drill.report import formatting
 from kubedrill.drill.report.changes import Change
 from kubedrill.drill.report.night import selection, tables
 from kubedrill.drill.report.night.model import CANNOT_RUN, NightSection, NightSummary, ShownCell
-from kubedrill.drill.results import nights
+from kubedrill.drill.results import nights, outcomes
 from kubedrill.drill.results.history import CellRecord
 from kubedrill.drill.results.nights import FINAL_VERDICTS, CellKey, FoundParts, NightCell, NightPart
 from kubedrill.drill.results.outcomes import (
@@ -56,14 +56,14 @@ def summarize(
     shown = _show_cells(plan.cells, parts)
     counts = Counter(cell.verdict for cell in shown.values())
     is_interrupted = any(part.state == "interrupted" for part in parts.values())
-    verdict, word = _judge_night(counts, has_problem=bool(problems))
+    verdict, word = _judge_night(counts, has_problem=bool(problems), is_interrupted=is_interrupted)
     totals = [f"{counts[name]} {name}" for name in _COUNTED_VERDICTS if counts[name]]
     findings = [*_compare(shown, earlier, changed_figures), _list_missing(shown)]
     start = formatting.calendar(began.isoformat())
     return NightSummary(
         title=f"Night of {plan.name}" if plan.name else "Night of kubedrill's own matrix",
         origin=f"began {start}; {formatting.count(len(parts), 'part')}",
-        verdict=INTERRUPTED if is_interrupted else verdict,
+        verdict=verdict,
         headline=f"{word}: {', '.join(totals)}",
         problems=tuple(problems),
         findings=_without_empty(findings),
@@ -72,15 +72,15 @@ def summarize(
     )
 
 
-def _judge_night(counts: Mapping[str, int], *, has_problem: bool) -> tuple[str, str]:
+def _judge_night(
+    counts: Mapping[str, int], *, has_problem: bool, is_interrupted: bool
+) -> tuple[str, str]:
     """Return the night's verdict, and the word for it. `counts` has the cells by verdict."""
-    if counts[FAILED]:
-        return FAILED, "FAILED"
-    if has_problem or counts[ERROR] or counts[NOT_RUN] or counts[INTERRUPTED]:
-        return ERROR, "INCOMPLETE"
-    if counts[INCONCLUSIVE] or not counts[PASSED]:
-        return INCONCLUSIVE, "INCONCLUSIVE"
-    return PASSED, "PASSED"
+    verdicts = [verdict for verdict in counts if verdict != CANNOT_RUN]
+    worst = outcomes.find_worst([*verdicts, ERROR] if has_problem else verdicts)
+    if worst in (ERROR, INTERRUPTED):
+        return INTERRUPTED if is_interrupted else ERROR, "INCOMPLETE"
+    return worst, worst.upper()
 
 
 def _show_cells(
@@ -128,7 +128,7 @@ def _compare(
     better = []
     unchanged = []
     judged = {key: cell for key, cell in shown.items() if cell.verdict in FINAL_VERDICTS}
-    for key, cell in sorted(judged.items(), key=lambda item: -_rank(item[1].verdict)):
+    for key, cell in sorted(judged.items(), key=lambda item: -outcomes.rank(item[1].verdict)):
         records = earlier.get(key)
         if not records:
             if cell.verdict != PASSED and earlier:
@@ -138,9 +138,9 @@ def _compare(
             continue
         last = records[-1]
         compared = replace(cell, before=f"{last.verdict} on {last.at:%Y-%m-%d}")
-        if _rank(cell.verdict) > _rank(last.verdict):
+        if outcomes.rank(cell.verdict) > outcomes.rank(last.verdict):
             worse.append(compared)
-        elif _rank(cell.verdict) < _rank(last.verdict):
+        elif outcomes.rank(cell.verdict) < outcomes.rank(last.verdict):
             better.append(compared)
         elif cell.verdict != PASSED:
             unchanged.append(replace(cell, before=_describe_streak(records)))
@@ -155,10 +155,6 @@ def _compare(
         NightSection(_CHANGES_TITLE, (*worse, *better), tuple(lines)),
         NightSection("Still not passing" if earlier else "Did not pass", tuple(unchanged)),
     ]
-
-
-def _rank(verdict: str) -> int:
-    return FINAL_VERDICTS.index(verdict)
 
 
 def _describe_streak(records: Sequence[CellRecord]) -> str:

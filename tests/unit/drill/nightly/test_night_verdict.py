@@ -2,16 +2,24 @@
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from itertools import product
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 
 from kubedrill.drill.report.night import compose, selection
 from kubedrill.drill.report.night.model import NightSummary, ShownCell
-from kubedrill.drill.results import nights
+from kubedrill.drill.results import nights, outcomes
 from kubedrill.drill.results.history import CellRecord
-from kubedrill.drill.results.nights import CellResult, FoundParts, NightCell, NightPart, NightPlan
+from kubedrill.drill.results.nights import (
+    CellResult,
+    CellVerdict,
+    FoundParts,
+    NightCell,
+    NightPart,
+    NightPlan,
+)
 from kubedrill.drill.results.outcomes import DrillOutcome
 
 TONIGHT = datetime(2030, 5, 10, 2, tzinfo=UTC)
@@ -92,6 +100,25 @@ def test_a_cell_shows_all_of_its_result() -> None:
         ("a", (ShownCell("a", "", "failed", link="parts/all/run%201/index.html", **fields),)),
         ("b", (ShownCell("b", "", "passed"),)),
     )
+
+
+@pytest.mark.parametrize(("one", "other"), list(product(get_args(CellVerdict), repeat=2)))
+def test_runs_cells_and_nights_have_one_ranking(one: CellVerdict, other: CellVerdict) -> None:
+    statuses_worst_first = [1, 2, 3, 0]
+
+    def find_status(*verdicts: str) -> int:
+        return outcomes.EXIT_STATUS[outcomes.find_worst(verdicts)]
+
+    status = min(find_status(one), find_status(other), key=statuses_worst_first.index)
+    assert find_status(one, other) == status
+    part = part_of(a=one, b=other)
+    assert outcomes.EXIT_STATUS[summarize(part).verdict] == status
+    assert find_status(nights.select_worst(part.results).verdict) == status
+
+
+def test_an_interrupted_part_does_not_hide_a_failure() -> None:
+    part = replace(part_of(a="failed", b="interrupted"), state="interrupted")
+    assert summarize(part).verdict == "failed"
 
 
 def test_cells_without_a_verdict_are_listed_by_variant_and_reason() -> None:
