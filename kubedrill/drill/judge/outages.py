@@ -16,10 +16,11 @@ more.
 import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
-from itertools import accumulate, groupby, pairwise, product
+from itertools import accumulate, groupby, pairwise
 from operator import attrgetter
 
 from kubedrill.drill.judge.measurement import Measurement, find_largest
+from kubedrill.drill.judge.windows import WindowIndex, overlap
 from kubedrill.drill.results.run import Gap, ProbeFigures, ProbeInfo, Sample, Window
 
 # The end of a sample's `detail` if the connection was refused (drill/probes/http.py).
@@ -48,6 +49,12 @@ def select(samples: Iterable[Sample], window: Window) -> list[Sample]:
     """Return the requests that were sent in a window, in order."""
     start, end = window
     return sort_by_start([sample for sample in samples if start <= sample.start < end])
+
+
+def select_sorted(ordered: Sequence[Sample], window: Window) -> Sequence[Sample]:
+    """Return the same as `select` for requests that are in order, without a scan of them all."""
+    first, last = (bisect_left(ordered, moment, key=attrgetter("start")) for moment in window)
+    return ordered[first:last]
 
 
 def select_failed(samples: Iterable[Sample]) -> list[Sample]:
@@ -126,8 +133,9 @@ def _measure_latency(
     A request that was open during a fault is 'during', and one between two faults is 'after'.
     """
     phases: dict[str, list[float]] = {"before": [], "during": [], "after": []}
+    fault_times = WindowIndex(faults)
     for sample in samples:
-        if any(sample.start <= end and sample.end >= start for start, end in faults):
+        if fault_times.touches((sample.start, sample.end)):
             phase = "during"
         elif sample.end < first_fault:
             phase = "before"
@@ -164,11 +172,7 @@ def list_refusal_windows(samples: Iterable[Sample]) -> tuple[Window, ...]:
 
 def measure_longest_overlap(one: Sequence[Window], other: Sequence[Window]) -> float:
     """Return the longest overlap in seconds between a window of `one` and a window of `other`."""
-    longest = 0.0
-    for (start, end), (other_start, other_end) in product(one, other):
-        overlap = min(end, other_end) - max(start, other_start)
-        longest = max(longest, overlap)
-    return longest
+    return max((end - start for start, end in overlap(one, other)), default=0.0)
 
 
 def list_outage_windows(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
@@ -232,6 +236,7 @@ class _GapFinder:
         self._interval = interval
         self._run_end = run_end
         self._failed = select_failed(ordered)
+        self._failed_send_times = [sample.start for sample in self._failed]
         self._find_response = _index_responses(ordered)
         self._send_times = [sample.start for sample in ordered]
         self._good_send_times = [sample.start for sample in ordered if sample.outcome == "ok"]
@@ -247,7 +252,8 @@ class _GapFinder:
 
     def bound_outage(self, start: float, end: float) -> Gap:
         """Return an outage with its bounds."""
-        failed_requests = [sample for sample in self._failed if start <= sample.start <= end]
+        first_failed = bisect_left(self._failed_send_times, start)
+        failed_requests = self._failed[first_failed : bisect_right(self._failed_send_times, end)]
         last_failure_at = failed_requests[-1].start
         has_ended = self._find_response(last_failure_at) != math.inf
         first_index = bisect_left(self._send_times, start)
@@ -274,17 +280,19 @@ class _GapFinder:
         starts = list(self._good_send_times)
         if self._first_due < self._send_times[0]:
             starts.insert(0, self._first_due)
+        outage_times = WindowIndex((gap.since, gap.end) for gap in outages)
         unseen = []
         for since in starts:
             end = min(self._find_response(since), max(self._run_end, since))
             is_gap = end - since >= SHORTEST_LIMIT or since in before_skip
-            if is_gap and not any(gap.since <= since and end <= gap.end for gap in outages):
+            if is_gap and not outage_times.covers((since, end)):
                 unseen.append(_build_unseen_gap(since, end, self._measure_silence(since, end)))
         return unseen
 
     def _measure_longest_unskipped(self, first: int, last: int) -> float:
         """Return the longest time without a skipped request, between two indexes of requests."""
-        skips = [index for index in self._indexes_after_skip if first < index <= last]
+        all_skips = self._indexes_after_skip
+        skips = all_skips[bisect_right(all_skips, first) : bisect_right(all_skips, last)]
         pieces = pairwise([first, *skips, last + 1])
         return max(
             self._covered_seconds[end - 1] - self._covered_seconds[start] for start, end in pieces
@@ -326,10 +334,10 @@ def select_gaps(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, .
         if gap.has_failed_requests and gap.start < end and gap.begun >= start:
             selected.append(gap)
             continue
-        overlap = overlap_end - overlap_start
+        seconds = overlap_end - overlap_start
         has_only_skips = gap.silent > 0 and not gap.has_failed_requests
-        if overlap >= SHORTEST_LIMIT or (overlap > 0 and has_only_skips):
-            silent = min(gap.silent, overlap)
+        if seconds >= SHORTEST_LIMIT or (seconds > 0 and has_only_skips):
+            silent = min(gap.silent, seconds)
             selected.append(_build_unseen_gap(overlap_start, overlap_end, silent))
     return tuple(selected)
 

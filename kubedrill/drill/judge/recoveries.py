@@ -142,15 +142,15 @@ def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
 def _list_histories(
     samples: Sequence[Sample], skipped: Sequence[float]
 ) -> Iterator[Sequence[Sample]]:
-    """Yield the requests. If some were skipped, also yield their best and their worst case."""
-    yield samples
+    """Yield the requests in order. If some were skipped, also yield their best and worst case."""
+    yield outages.sort_by_start(samples)
     if skipped:
         as_good = [Sample(moment, moment, "ok") for moment in skipped]
         as_failed = [
             Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped
         ]
-        yield [*samples, *as_good]
-        yield [*samples, *as_failed]
+        yield outages.sort_by_start([*samples, *as_good])
+        yield outages.sort_by_start([*samples, *as_failed])
 
 
 def measure(
@@ -161,7 +161,12 @@ def measure(
     Args:
         skipped: the moments at which a request was due, and none was sent.
     """
-    histories = _list_histories(samples, skipped)
+    return _measure_with_bounds(probe, _list_histories(samples, skipped), period)
+
+
+def _measure_with_bounds(
+    probe: ProbeInfo, histories: Iterable[Sequence[Sample]], period: Period
+) -> Recovery:
     measured, *bounds = (_measure_history(probe, history, period) for history in histories)
     if not bounds:
         return measured
@@ -171,12 +176,13 @@ def measure(
 
 def list_recoveries(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> list[Recovery]:
     """Return the recovery from a period's fault; if it has none, that of each episode in it."""
+    ordered = outages.sort_by_start(samples)
     if period.after != "failure":
-        return [_measure_history(probe, samples, period)]
+        return [_measure_history(probe, ordered, period)]
     recoveries = []
-    for episode in _list_episodes(samples, (period.start, period.end)):
+    for episode in _list_episodes(ordered, (period.start, period.end)):
         episode = replace(episode, is_settled=period.is_settled)
-        recoveries.append(_measure_history(probe, samples, episode))
+        recoveries.append(_measure_history(probe, ordered, episode))
     return recoveries
 
 
@@ -228,7 +234,8 @@ def add_to_figures(
     first_due = min(first_sent, until, *(period.start for period in periods))
     skipped = outages.list_skipped(samples, (first_due, until), probe.interval, until)
     periods = clip_periods(periods, until) or _list_episodes(samples, (0, until))
-    recoveries = tuple(measure(probe, samples, period, skipped) for period in periods)
+    histories = list(_list_histories(samples, skipped))
+    recoveries = tuple(_measure_with_bounds(probe, histories, period) for period in periods)
     return replace(figures, recoveries=recoveries)
 
 
@@ -244,9 +251,9 @@ def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
     return replace(run, figures=tuple(figures.values()))
 
 
-def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> Recovery:
+def _measure_history(probe: ProbeInfo, ordered: Sequence[Sample], period: Period) -> Recovery:
     """Return the recovery in a history that lacks no request. Its bounds are an interval apart."""
-    sent = outages.select(samples, (period.start, period.end))
+    sent = outages.select_sorted(ordered, (period.start, period.end))
     failed_indexes = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     counted_indexes = failed_indexes
     if _ends_with_lone_timeout(probe, sent, failed_indexes, period):

@@ -64,7 +64,7 @@ def render(
     return template("page.html").render(
         run=run,
         summary=summary,
-        incidents=section.arrange(run, summary.incidents, surroundings.log),
+        incidents=section.arrange(run, summary.incidents, summary.more_outages, surroundings.log),
         earlier_row=before.ROW_NAME,
         meanings=probe_names.MEANINGS,
         earlier_page=f"../{quote(run.invocation.previous)}/index.html",

@@ -93,8 +93,9 @@ def _merge_stretches(stretches: list[_Stretch], limit: int) -> list[_Stretch]:
     bins: dict[int, _Stretch] = {}
     for stretch in stretches:
         index = int((stretch.samples[0].start - first_start) / bin_width)
-        earlier_samples = bins[index].samples if index in bins else []
-        bins[index] = _Stretch(earlier_samples + stretch.samples, stretch.end)
+        samples = bins[index].samples if index in bins else []
+        samples += stretch.samples
+        bins[index] = _Stretch(samples, stretch.end)
     return list(bins.values())
 
 

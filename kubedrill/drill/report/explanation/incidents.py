@@ -2,6 +2,8 @@
 
 An incident is an outage: failed requests on one path, with only short pauses between them. If no
 outage explains why a run has not passed, its last act is an incident, too.
+
+Each explanation takes a scan of the whole record, so only a fixed number of incidents gets one.
 """
 
 import math
@@ -13,8 +15,9 @@ from kubedrill.drill.judge.dns_outages import DNS_PROBE
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.judge.words.requirement_sentences import name_target
 from kubedrill.drill.report import formatting
-from kubedrill.drill.report.explanation import logs, paths, record, words
+from kubedrill.drill.report.explanation import gaps, logs, paths, record, words
 from kubedrill.drill.report.explanation.words import ChangeLine
+from kubedrill.drill.report.summary import on_purpose
 from kubedrill.drill.results.observed import ClusterHistory, StateChange
 from kubedrill.drill.results.run import ProbeInfo, Run, Sample, Window
 from kubedrill.system.terminal.console import join_first
@@ -25,6 +28,7 @@ _LONGEST_PAUSE = 3
 _LEAD_SECONDS = 10
 # The API reports a change up to this many seconds after requests have noticed it.
 _REPORT_LAG = 1
+_MOST_INCIDENTS = 12
 _MOST_ERRORS = 3
 _MOST_DECISIVE_LINES = 4
 # An incident has no more lines than this. The lighter ones join the other changes.
@@ -41,6 +45,7 @@ class Incident:
         period: when requests failed. `window` is the longer time whose changes are listed.
         setting: where the pods ran when it began; '' if that is unknown.
         lines: the changes on the path of its requests, in order. `others` has the rest.
+        is_foremost: whether it matters most among the incidents of its run.
     """
 
     title: str
@@ -51,9 +56,19 @@ class Incident:
     others: tuple[ChangeLine, ...]
     probes: tuple[str, ...] = ()
     decides: bool = False
+    is_on_purpose: bool = False
+    is_foremost: bool = False
 
 
 @dataclass(frozen=True)
+class Explanation:
+    """The incidents that matter most, in order, and the number of further outages."""
+
+    incidents: tuple[Incident, ...]
+    left_out: int
+
+
+@dataclass(frozen=True, eq=False)
 class _Outage:
     """Args:
     failed: by probe, the requests without a good response.
@@ -71,20 +86,48 @@ class _Outage:
         return tuple(probe.name for probe in self.failed)
 
 
-def list_all(
+def explain(
     run: Run, samples: Mapping[str, Sequence[Sample]], history: ClusterHistory
-) -> list[Incident]:
-    """Return the incidents in order. At most one of them decides the verdict."""
+) -> Explanation:
+    """Explain the incidents that matter most. At most one of them decides the verdict."""
     changes = record.list_changes(run, history)
     all_outages = sorted(_find_outages(run, samples, history), key=lambda outage: outage.start)
     deciding = _find_deciding(run, all_outages)
-    incidents = [
-        replace(_explain_outage(run, outage, changes, history), decides=outage is deciding)
-        for outage in all_outages
-    ]
+    last_acts = []
     if run.verdict != "passed" and not deciding:
-        incidents.append(_explain_last_act(run, all_outages, changes))
-    return [incident for incident in incidents if incident.lines]
+        last_act = _explain_last_act(run, all_outages, changes, history)
+        last_acts = [last_act] if last_act.lines else []
+    intended = _select_intended(run, all_outages)
+    limited = {requirement.rule.get("lane") for requirement in run.requirements}
+
+    def rank(outage: _Outage) -> tuple[bool, bool, bool, float]:
+        has_limit = not limited.isdisjoint(outage.probe_names)
+        return outage is deciding, outage not in intended, has_limit, outage.end - outage.start
+
+    chosen = sorted(all_outages, key=rank, reverse=True)[: _MOST_INCIDENTS - len(last_acts)]
+    incidents = [
+        replace(
+            _explain_outage(run, outage, changes, history),
+            decides=outage is deciding,
+            is_on_purpose=outage in intended,
+            is_foremost=outage is chosen[0] and not last_acts,
+        )
+        for outage in all_outages
+        if outage in chosen
+    ]
+    return Explanation((*incidents, *last_acts), left_out=len(all_outages) - len(chosen))
+
+
+def _select_intended(run: Run, all_outages: Sequence[_Outage]) -> set[_Outage]:
+    """Return the outages that the drill has caused on purpose."""
+    probes = {name for outage in all_outages for name in outage.probe_names}
+    expected = {name: on_purpose.list_expected_downtimes(run, name) for name in probes}
+    intended = set()
+    for outage in all_outages:
+        middle = (outage.start + outage.end) / 2
+        if all(outages.is_within(middle, expected[name]) for name in outage.probe_names):
+            intended.add(outage)
+    return intended
 
 
 def list_decisive(run: Run, incidents: Sequence[Incident]) -> list[ChangeLine]:
@@ -133,7 +176,10 @@ def _find_outages(
             probes_by_path.setdefault(key, []).append(probe)
     figures = {item.lane: item for item in run.figures}
     for probes in probes_by_path.values():
-        failed = {probe: outages.select_failed(samples[probe.name]) for probe in probes}
+        failed = {
+            probe: outages.sort_by_start(outages.select_failed(samples[probe.name]))
+            for probe in probes
+        }
         periods: list[Window] = []
         last_moment = 0.0
         for probe in probes:
@@ -144,7 +190,8 @@ def _find_outages(
         since = 0.0
         for start, padded_end in windows.unite((a, b + _LONGEST_PAUSE) for a, b in periods):
             end = padded_end - _LONGEST_PAUSE
-            own = {probe: outages.select(failed[probe], (start, padded_end)) for probe in probes}
+            window = (start, padded_end)
+            own = {probe: outages.select_sorted(failed[probe], window) for probe in probes}
             own = {probe: requests for probe, requests in own.items() if requests}
             if own:
                 yield _Outage(own, start, end, since, has_ended=end < last_moment)
@@ -172,10 +219,12 @@ def _explain_outage(
     errors = [sample.detail for failed in outage.failed.values() for sample in failed]
     path = paths.find(list(outage.failed), history, has_dns_failed=_has_dns_failed(run, outage))
     window = (_find_lead(run, outage), outage.end + _REPORT_LAG)
-    nearby = _select(changes, window)
+    nearby = [*gaps.list_within(history, window), *_select(changes, window)]
     on_path = [change for change in nearby if path.has(change)]
     failure, *later_failures = _list_failures(run, outage)
-    on_path = on_path or [StateChange(failure.time, "no-change", "")]
+    if not on_path:
+        period = (max(window[0], outage.start - _REPORT_LAG), window[1])
+        on_path = [gaps.explain_silence(history, period, failure.time)]
     on_path = sorted([failure, *on_path, *later_failures], key=lambda change: change.time)
     lasting = [] if outage.has_ended else record.list_lasting(on_path, math.inf)
     lines, lighter = _split(words.describe(run, on_path, lasting))
@@ -195,7 +244,10 @@ def _explain_outage(
 
 
 def _explain_last_act(
-    run: Run, all_outages: Sequence[_Outage], changes: Sequence[StateChange]
+    run: Run,
+    all_outages: Sequence[_Outage],
+    changes: Sequence[StateChange],
+    history: ClusterHistory,
 ) -> Incident:
     """List the harms from the last fault until the drill gave up, and all that lasted till then."""
     gave_up_at = [step.time for step in run.steps if step.kind == "fail" and run.has_stopped_early]
@@ -203,7 +255,8 @@ def _explain_last_act(
     acts = [fault.injected for fault in run.faults if fault.injected < end]
     start = max(acts, default=min((task.start for task in run.recorded.tasks), default=0))
     failures = [change for outage in all_outages for change in _list_failures(run, outage)]
-    everything = sorted([*changes, *failures], key=lambda change: change.time)
+    unrecorded = gaps.list_within(history, (start, end))
+    everything = sorted([*changes, *unrecorded, *failures], key=lambda change: change.time)
     lasting = record.list_lasting(everything, end)
     earlier = [change for change in lasting if change.time < start]
     described = words.describe(run, [*earlier, *_select(everything, (start, end))], lasting)
@@ -211,7 +264,14 @@ def _explain_last_act(
     last_act = "the drill gave up" if run.has_stopped_early else "the run ended"
     title = f"and later, until {last_act} at {formatting.moment(end)}"
     return Incident(
-        title, (start, end), (start, end), "", tuple(lines), tuple(lighter), decides=True
+        title,
+        (start, end),
+        (start, end),
+        "",
+        tuple(lines),
+        tuple(lighter),
+        decides=True,
+        is_foremost=True,
     )
 
 

@@ -2,17 +2,12 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from kubedrill.drill.judge import windows
+from kubedrill.drill.judge.windows import WindowIndex
 from kubedrill.drill.judge.words.requirement_sentences import name_nodes
 from kubedrill.drill.report.explanation.words import WORDS
-from kubedrill.drill.report.formatting import moment
 from kubedrill.drill.results.observed import ClusterHistory, StateChange, StateSpan
 from kubedrill.drill.results.run import Run
 
-# A watch needs this long for its first list. Shorter gaps are not told.
-_SHORTEST_GAP_SECONDS = 2
-# The watches notice a dead API, and its return, up to this many seconds apart.
-_WATCH_LAG_SECONDS = 15
 # These repeat a change of the record, or come at each start of a kubelet.
 _NEEDLESS_WARNINGS = ("NodeNotReady", "Rebooted", "CgroupV1", "InvalidDiskCapacity")
 
@@ -22,7 +17,6 @@ def list_changes(run: Run, history: ClusterHistory) -> list[StateChange]:
         *_list_acts(run),
         *_list_state_changes("node", history.nodes),
         *_list_etcd_changes(history),
-        *_list_gaps(history),
         *history.changes,
         *_list_warnings(run),
     ]
@@ -68,29 +62,11 @@ def _list_state_changes(
 
 def _list_etcd_changes(history: ClusterHistory) -> Iterator[StateChange]:
     """Leave out that a member went down together with its node."""
+    downtimes = {node: WindowIndex(history.list_node_downtimes(node)) for node in history.members}
     for change in _list_state_changes("etcd", history.members):
-        nearby = [(change.time - 1, change.time + 1)]
-        with_node = windows.overlap(history.list_node_downtimes(change.node), nearby)
+        with_node = downtimes[change.node].clip((change.time - 1, change.time + 1))
         if change.kind == "etcd-up" or not with_node:
             yield change
-
-
-def _list_gaps(history: ClusterHistory) -> Iterator[StateChange]:
-    """The watch of pods stands for the API. A gap of another kind alone names that kind."""
-    api_gaps = [gap for gap in history.gaps.get("pods", ()) if _is_long(gap)]
-    for start, end in api_gaps:
-        yield StateChange(
-            start, "gap", "", detail=f"the API could not be watched until {moment(end)}"
-        )
-    nearby = [(start - _WATCH_LAG_SECONDS, end + _WATCH_LAG_SECONDS) for start, end in api_gaps]
-    for resource, gaps in history.gaps.items():
-        for start, end in filter(_is_long, windows.subtract(gaps, nearby)):
-            yield StateChange(start, "gap", "", detail=f"no {resource} until {moment(end)}")
-
-
-def _is_long(gap: Sequence[float]) -> bool:
-    start, end = gap
-    return end - start >= _SHORTEST_GAP_SECONDS
 
 
 def _list_warnings(run: Run) -> Iterator[StateChange]:

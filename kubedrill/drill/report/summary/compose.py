@@ -56,7 +56,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
     if diagnosis.cause and not all_causes:
         all_causes = [diagnosis.cause]
     all_causes = [*advice.blame_second_run(run), *all_causes]
-    all_incidents = incidents.list_all(run, context.samples, context.history)
+    explanation = incidents.explain(run, context.samples, context.history)
     next_steps = _list_next_steps(run, diagnosis, has_cause=bool(all_causes))
 
     return RunSummary(
@@ -65,8 +65,9 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
         sentence=sentence,
         details=tuple(_list_details(run)),
         causes=tuple(all_causes),
-        incidents=tuple(all_incidents),
-        decisive=tuple(incidents.list_decisive(run, all_incidents)),
+        incidents=explanation.incidents,
+        more_outages=explanation.left_out,
+        decisive=tuple(incidents.list_decisive(run, explanation.incidents)),
         next_steps=tuple(dict.fromkeys(next_steps)),
         grids=tuple(grids),
         groups=tuple(groups),

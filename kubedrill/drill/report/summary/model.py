@@ -85,6 +85,7 @@ class RunSummary:
         word: the verdict as the headline names it.
         sentence: the reason for the verdict.
         details: further lines of the verdict, such as evidence, and other missed requirements.
+        more_outages: the number of outages that are not among the `incidents`.
         decisive: the lines of `incidents` that tell most about a run that has not passed.
         groups: the table of limits.
         others_met: the number of requirements that were met, and have no row.
@@ -98,6 +99,7 @@ class RunSummary:
     details: tuple[str, ...]
     causes: tuple[str, ...]
     incidents: tuple[Incident, ...]
+    more_outages: int
     decisive: tuple[ChangeLine, ...]
     next_steps: tuple[NextStep, ...]
     grids: tuple[Grid, ...]

@@ -118,7 +118,7 @@ def test_gaps_are_listed_and_crowds_are_counted() -> None:
     ]
     gaps = {"pods": ((0, 0.3), (12, 18)), "nodes": ((12, 19),)}
     history = replace(DEAD_WORKER, changes=tuple(crowd), gaps=gaps)
-    (incident,) = incidents.list_all(run, context.samples, history)
+    (incident,) = incidents.explain(run, context.samples, history).incidents
     assert [line.text for line in incident.lines if line.kind == "gap"] == [
         "not recorded: the API could not be watched until 18.0 s"
     ]
@@ -181,7 +181,7 @@ def test_a_published_run_has_logs_only_if_asked(tmp_path: Path, publishes_all: b
 
 def list_decisive(outage: Window, *changes: StateChange) -> list[tuple[float, str]]:
     run, context = lose_requests(outage)
-    history = ClusterHistory(pods=DEAD_WORKER.pods, changes=changes)
+    history = ClusterHistory(pods=DEAD_WORKER.pods, changes=changes, gaps={"pods": ()})
     summary = compose.summarize(replace(run, faults=()), RunContext(context.samples, history))
     lines = [line for line in summary.decisive if not line.kind.startswith("requests-")]
     return [(round(line.time), line.text) for line in lines]
@@ -206,13 +206,50 @@ def test_an_outage_without_a_change_says_so() -> None:
     assert text == "nothing that is recorded changed on their path"
 
 
+@pytest.mark.parametrize(
+    ("gaps", "text"),
+    [
+        ({"pods": ((2, 60),)}, "the API could not be watched until 60.0 s"),
+        ({"endpointslices": ((2, 60),)}, "no endpointslices until 60.0 s"),
+        ({"pods": ((39.5, 41),)}, "the API could not be watched until 41.0 s"),
+        ({"pods": ((2, 29),), "nodes": ((2, 43),)}, "no nodes until 43.0 s"),
+        ({}, "the run has no record of changes"),
+    ],
+)
+def test_an_outage_within_a_gap_says_so(gaps: dict[str, tuple[Window, ...]], text: str) -> None:
+    run, context = lose_requests((40, 42))
+    history = ClusterHistory(pods=DEAD_WORKER.pods, gaps=gaps)
+    (incident,) = incidents.explain(replace(run, faults=()), context.samples, history).incidents
+    lines = [line for line in incident.lines if not line.kind.startswith("requests-")]
+    assert [line.text for line in lines] == [f"not recorded: {text}"]
+    assert lines[0].time >= incident.window[0]
+
+
+@pytest.mark.parametrize("periods", [[(40, 42)], []], ids=["outage", "last act"])
+def test_a_gap_that_began_earlier_stands_beside_other_changes(periods: list[Window]) -> None:
+    run, context = lose_requests(*periods)
+    history = replace(DEAD_WORKER, gaps={"pods": ((2, 58),)})
+    run = replace(run, verdict="failed")
+    (incident,) = incidents.explain(run, context.samples, history).incidents
+    assert {"gap", "fault", "node-down"} <= {line.kind for line in incident.lines}
+
+
+def test_only_the_outages_that_matter_most_are_explained() -> None:
+    short = [(start, start + 0.5) for start in range(2, 54, 4)]
+    run, context = lose_requests(*short, (54, 57))
+    summary = compose.summarize(run, context)
+    assert (len(summary.incidents), summary.more_outages) == (12, 2)
+    assert [incident.is_foremost for incident in summary.incidents] == [False] * 11 + [True]
+    assert "The key figures list 2 more." in page.render(run, context.samples, context)
+
+
 def test_failures_from_a_single_node_name_it() -> None:
     run, context = lose_requests((10.2, 31))
     samples = [
         replace(sample, node="" if sample.outcome == "ok" else "worker-2")
         for sample in context.samples[WEB.name]
     ]
-    (incident,) = incidents.list_all(run, {WEB.name: samples}, DEAD_WORKER)
+    (incident,) = incidents.explain(run, {WEB.name: samples}, DEAD_WORKER).incidents
     (begin,) = (line.text for line in incident.lines if line.kind == "requests-failed")
     assert begin.startswith("requests to default/web, from worker-2 alone, began to fail")
 
@@ -221,6 +258,6 @@ def test_a_probe_that_never_recovers_does_not_prolong_the_outage_of_another() ->
     deaf = replace(WEB, name="own-deaf", title="deaf")
     run, samples = report_demo.measured({WEB: [(10.2, 31)], deaf: [(10.2, 100)]}, faults=(KILLED,))
     pods = [replace(pod, probes=(WEB.name, deaf.name)) for pod in DEAD_WORKER.pods]
-    found = incidents.list_all(run, samples, replace(DEAD_WORKER, pods=tuple(pods)))
+    found = incidents.explain(run, samples, replace(DEAD_WORKER, pods=tuple(pods))).incidents
     (incident,) = (incident for incident in found if WEB.name in incident.probes)
     assert incident.period[1] == pytest.approx(31, abs=1)
