@@ -19,9 +19,9 @@ from kubedrill.drill.judge.requirements import AWAKE, is_explained_by_state, mar
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.words.cell_sentences import CONTROLLER, SHALLOW_KINDS
+from kubedrill.drill.results import outcomes
 from kubedrill.drill.results.run import Cause, Cell, CellState, Requirement, Run, Sample
 
-WORST_FIRST = ("failed", "inconclusive", "passed")
 _CONTROLLER_STATES_WORST_FIRST: tuple[CellState, ...] = (
     "failed",
     "undecided",
@@ -146,7 +146,7 @@ def summarize_run(run: Run) -> RunOutcome:
 
 def _rank_worst_first(outcome: RunOutcome) -> int:
     """Return a sort key that is lowest for the worst verdict."""
-    return WORST_FIRST.index(outcome.verdict)
+    return outcomes.WORST_FIRST.index(outcome.verdict)
 
 
 def _require_real_requests(
