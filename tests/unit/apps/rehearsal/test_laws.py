@@ -27,6 +27,7 @@ from kubedrill.apps.rehearsal.evidence import (
 )
 from kubedrill.apps.rehearsal.judge import verdict
 from kubedrill.drill.judge.verdict import Ending
+from kubedrill.drill.results.outcomes import WORST_FIRST
 from kubedrill.drill.results.run import Cell, ProbeInfo, Run, Sample
 
 START, END, LAST = 4, 24, 28
@@ -52,7 +53,7 @@ class Case:
         return verdict.judge(run, self.lanes, self.evidence)
 
     def rank(self) -> int:
-        return verdict.WORST_FIRST.index(self.judge().verdict)
+        return WORST_FIRST.index(self.judge().verdict)
 
     def with_samples(self, change: Callable[[Sample], Sample | None], *names: str) -> Case:
         lanes = dict(self.lanes)
@@ -156,7 +157,7 @@ def make_case(seed: int, combination: Combination) -> tuple[Case, random.Random]
 @pytest.mark.thorough
 def test_the_cases_have_every_verdict_and_every_state() -> None:
     runs = [make_case(seed, both)[0].judge() for seed in range(30) for both in COMBINATIONS]
-    assert {run.verdict for run in runs} == set(verdict.WORST_FIRST)
+    assert {run.verdict for run in runs} == {"failed", "inconclusive", "passed"}
     states = {
         "ok",
         "failed",
