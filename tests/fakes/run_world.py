@@ -236,6 +236,9 @@ class FakeKube:
         """None, so that nobody is asked for names."""
         return ()
 
+    def events(self, _namespace: str) -> tuple[()]:
+        return ()
+
     def items(self, path: str, **_query: str) -> list[dict[str, object]]:
         if path == f"/api/v1/namespaces/{workload.NAMESPACE}/services":
             return [{"metadata": {"name": "hello"}, "spec": {"clusterIP": "10.96.0.9"}}]

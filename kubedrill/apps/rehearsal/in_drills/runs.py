@@ -102,7 +102,6 @@ class InstalledApplication(Extension):
 
 
 def _with_body(drill: Scenario, body: Callable[[Lab], object]) -> Scenario:
-    # The module of the function tells a user's drill from a built-in one.
     return replace(drill, body=body)
 
 

@@ -61,7 +61,7 @@ class Incident:
 
 
 @dataclass(frozen=True)
-class Explanation:
+class IncidentList:
     """The incidents that matter most, in order, and the number of further outages."""
 
     incidents: tuple[Incident, ...]
@@ -88,7 +88,7 @@ class _Outage:
 
 def explain(
     run: Run, samples: Mapping[str, Sequence[Sample]], history: ClusterHistory
-) -> Explanation:
+) -> IncidentList:
     """Explain the incidents that matter most. At most one of them decides the verdict."""
     changes = record.list_changes(run, history)
     all_outages = sorted(_find_outages(run, samples, history), key=lambda outage: outage.start)
@@ -115,7 +115,7 @@ def explain(
         for outage in all_outages
         if outage in chosen
     ]
-    return Explanation((*incidents, *last_acts), left_out=len(all_outages) - len(chosen))
+    return IncidentList((*incidents, *last_acts), left_out=len(all_outages) - len(chosen))
 
 
 def _select_intended(run: Run, all_outages: Sequence[_Outage]) -> set[_Outage]:

@@ -13,7 +13,7 @@ from kubedrill.drill.judge import verdict as run_verdict
 from kubedrill.drill.judge.limits import FAILURES, LATENCY, RequestLimit
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.words import notes, sentences
-from kubedrill.drill.results.run import ProbeInfo, Requirement, Run, Sample, Step
+from kubedrill.drill.results.run import ProbeInfo, Requirement, Run, Sample
 
 WEB = ProbeInfo(
     "own-default-web-8080",
@@ -170,7 +170,7 @@ def test_the_timeout_of_an_older_run_is_shown_as_it_was_stored() -> None:
 def test_a_precondition_does_not_read_as_a_fact() -> None:
     reason = "CoreDNS has several pods: 1"
     run = run_of({}, ending=Ending(reason, untrustworthy=True))
-    run = replace(run, steps=(Step(1, "assumptions", reason, "fail"),))
+    run = replace(run, lacks_precondition=True)
     assert sentences.headline(run) == f"INCONCLUSIVE: this precondition does not hold: {reason}"
 
 

@@ -16,7 +16,6 @@ from kubedrill.drill.results.run import (
     Requirement,
     Run,
     Sample,
-    Step,
 )
 
 RUN = Run("hello", "", "inconclusive", "two zones", "", 5.0, {}, "", "")
@@ -27,7 +26,7 @@ RUN = Run("hello", "", "inconclusive", "two zones", "", 5.0, {}, "", "")
     [
         ({"cluster": {"name": "lab"}}, "the logs of nodes and pods"),
         ({"cluster": {"context": "staging"}}, "read in the report's timeline"),
-        ({"steps": (Step(1, "fail", "two zones"),)}, "meets this precondition"),
+        ({"lacks_precondition": True}, "meets this precondition"),
     ],
 )
 def test_the_step_fits_the_run(fields: dict[str, Any], advice: str) -> None:

@@ -44,6 +44,7 @@ FULL = replace(
     figures=(ProbeFigures("api", 9, 1, 0, 2, 2, ((1, 3),)),),
     requirements=(LIMIT,),
     ended="an error",
+    lacks_precondition=True,
     targets={"worker-1": "runs the pod"},
     facts={"runbook": "patch.yml"},
     cause="busy",
@@ -148,3 +149,14 @@ def test_other_json_is_no_sample(tmp_path: Path) -> None:
     run_files.write_samples([], tmp_path, "api").write_text("null\n")
     with pytest.raises(ValueError, match="no sample"):
         run_files.read_samples(tmp_path, "api")
+
+
+@pytest.mark.parametrize(("line", "is_precondition"), [(FULL.ended, True), ("another", False)])
+def test_an_older_run_tells_a_precondition_by_its_event_log(
+    tmp_path: Path, line: str, is_precondition: bool
+) -> None:
+    content = json.loads(run_files.render(FULL))
+    del content["lacks_precondition"]
+    content["steps"][0]["text"] = line
+    (tmp_path / run_files.FILE).write_text(json.dumps(content))
+    assert run_files.load(tmp_path).lacks_precondition == is_precondition
