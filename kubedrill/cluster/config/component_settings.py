@@ -30,7 +30,7 @@ ExtraVolumes = dict[str, Annotated[tuple[ExtraVolume, ...], OneOrMore, Field(str
 
 
 class Imported(Frozen):
-    """What kubedrill derived from the user's files. The last five fields are never serialized.
+    """What kubedrill derived from the user's files. The last six fields are never serialized.
 
     Args:
         is_kubeadms: whether the settings come from a kubeadm file, and thus from a real cluster.
@@ -52,6 +52,7 @@ class Imported(Frozen):
         host_digests: a digest of each address in the source. A saved twin has only these.
         contents: the text of each copied file, by its path on control planes.
         lines: the file and line of each kubelet and kube-proxy field, for error messages.
+        routine: the messages that hold for any copy of a cluster.
         unchanged: a digest of a twin's settings, if the user has changed none of them.
     """
 
@@ -72,6 +73,7 @@ class Imported(Frozen):
     host_digests: tuple[str, ...] = Field(default=(), strict=False, exclude=True, repr=False)
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
+    routine: tuple[str, ...] = Field(default=(), strict=False, exclude=True, repr=False)
     unchanged: str = Field(default="", exclude=True, repr=False)
 
     def list_remarks(self) -> list[str]:
@@ -103,6 +105,9 @@ class Imported(Frozen):
                     lacking[node] = (*lacking.get(node, ()), edit.without_private_value())
         all_remarks = (*self.left_out_edits, *remarks)
         return self.model_copy(update={"lacking": lacking, "left_out_edits": all_remarks})
+
+    def with_routine(self, remarks: Iterable[str]) -> Imported:
+        return self.model_copy(update={"routine": (*self.routine, *remarks)})
 
     def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
         """Return a copy with further files and changes."""

@@ -189,7 +189,7 @@ class ClusterSpec(Frozen):
         """Return the explicitly set settings, with their files' content, in the loader's form."""
         settings = self.model_dump(by_alias=True, exclude_unset=True)
         if "imported" in settings:
-            unstored = ("contents", "lines", "addresses", "host_digests", "unchanged")
+            unstored = ("contents", "lines", "addresses", "host_digests", "routine", "unchanged")
             settings["imported"] |= {key: getattr(self.imported, key) for key in unstored}
         return settings
 

@@ -43,6 +43,7 @@ def load_referenced_files(spec: ClusterSpec, file: ConfigFile, directory: Path) 
         )
     distinct_changes = list(dict.fromkeys(collector.changes))
     imported = imported.with_files(collector.contents, distinct_changes)
+    imported = imported.with_routine(collector.routine_changes)
     update = {"extra_args": collector.flags, "extra_volumes": volumes, "imported": imported}
     return spec.model_copy(update=update)
 

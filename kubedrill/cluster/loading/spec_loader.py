@@ -169,15 +169,13 @@ def _adapt_component_settings(
     spec = anonymous_health.allow_health_checks(spec)
     spec = _warn_about_shutdown_period(spec)
     hand_edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
-    _say_remarks([*hand_edits, *spec.imported.list_remarks()], say)
+    _say_remarks([*hand_edits, *spec.imported.list_remarks()], spec.imported, say)
     return spec
 
 
-def _say_remarks(remarks: Sequence[str], say: Callable[[str], None]) -> None:
+def _say_remarks(remarks: Sequence[str], imported: Imported, say: Callable[[str], None]) -> None:
     """Say the remarks, but fold those that hold for any copy of a cluster under --verbose."""
-    from kubedrill.cluster.config.adapting import production
-
-    routine = [remark for remark in remarks if remark.endswith(production.ROUTINE_REASONS)]
+    routine = [remark for remark in remarks if remark in imported.routine]
     for remark in remarks:
         if remark not in routine:
             say(remark)

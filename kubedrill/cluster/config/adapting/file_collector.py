@@ -66,6 +66,7 @@ class FileCollector:
         self.flags = {component: dict(flags) for component, flags in spec.extra_args.items()}
         self.contents: dict[str, str] = {}
         self.changes: list[str] = []
+        self.routine_changes: list[str] = []
         self.problems: list[str] = []
         # A source's kubelets may have certificates that were signed by hand. The API hides these.
         self.expected = {dependencies.SIGNED_KUBELETS} if file.is_from_twin else set()
@@ -73,9 +74,12 @@ class FileCollector:
         # paths.
         self._node_paths_by_file: dict[Path, str] = {}
 
-    def note_change(self, change: str) -> None:
+    def note_change(self, change: str, reason: str = "") -> None:
         """Add a message about a change, prefixed with the file and line of the current setting."""
-        self.changes.append(self._file.format_remark(self._current_setting, change))
+        text = f"{change}: {reason}" if reason else change
+        self.changes.append(self._file.format_remark(self._current_setting, text))
+        if reason in production.ROUTINE_REASONS:
+            self.routine_changes.append(self.changes[-1])
 
     def _note_problem(self, problem: str) -> None:
         self.problems.append(self._file.format_remark(self._current_setting, problem))
@@ -119,14 +123,14 @@ class FileCollector:
         if clean_text:
             self.contents[f"{PATCHES}/{target}-user{suffix}{patch_type}{extension}"] = clean_text
         else:
-            self.note_change(f"left out {name}: {production.WHY_NO_SERVERS}")
+            self.note_change(f"left out {name}", production.WHY_NO_SERVERS)
 
     def _clean_patch(self, name: str, target: str, text: str) -> str | None:
         """Return a patch without its unsafe parts; None if nothing usable is left."""
         container = "coredns" if target == "corednsdeployment" else target
         patch = patches.CleanPatch(container, text)
         for part, reason in patch.removed:
-            self.note_change(f"left out {part} of {name}: {reason}")
+            self.note_change(f"left out {part} of {name}", reason)
         if patch.turns_anonymous_off:
             self.flags.setdefault("apiserver", {})["anonymous-auth"] = "false"
             self.note_change(f"moved anonymous-auth from {name} to the API server's extraArgs")
@@ -149,7 +153,7 @@ class FileCollector:
             value = json.dumps(patches.merge_fields(earlier, fields[field]), default=str)
             reason = production.why_left_out("kubeletConfig", field, value)
             if reason:
-                self.note_change(f"left out {field} of {name}: {reason}")
+                self.note_change(f"left out {field} of {name}", reason)
             else:
                 configured[field] = value
 
@@ -198,7 +202,7 @@ class FileCollector:
         if not dropped_items:
             return list(texts)
         for item in dropped_items:
-            self.note_change(f"left out {item} of {name}: {reasons[item]}")
+            self.note_change(f"left out {item} of {name}", reasons[item])
         kept_items = [item for item in all_items if item not in reasons]
         if name == "authorization-mode" and "RBAC" not in kept_items:
             self.note_change(f"added RBAC to {name}: kubeadm's own users need an authorizer")
@@ -227,7 +231,7 @@ class FileCollector:
             (flags[name],) = self.drop_items(name, texts, {item: reason})
         else:
             del flags[name]
-            self.note_change(f"left out {name} of {component}: {reason}")
+            self.note_change(f"left out {name} of {component}", reason)
 
     def copy_flag_file(
         self, component: str, name: str, texts: Sequence[str], volumes: Sequence[ExtraVolume]
@@ -283,9 +287,7 @@ class FileCollector:
         """
         text, dummy_keys = replace_encryption_keys(self._read_local_file(source))
         if dummy_keys:
-            self.note_change(
-                f"replaced the keys in {source.name}: {production.WHY_NO_CERTIFICATES}"
-            )
+            self.note_change(f"replaced the keys in {source.name}", production.WHY_NO_CERTIFICATES)
 
         def is_unwanted(key: str, value: str) -> bool:
             # A `path` in the file names another configuration file. Copy that one, too.
@@ -293,7 +295,7 @@ class FileCollector:
                 named_file = posixpath.join(posixpath.dirname(path), value)
                 reason = self._copy_file(named_file, volumes)
                 if reason and self._file.is_from_twin:
-                    self.note_change(f"left out {value}: {reason}")
+                    self.note_change(f"left out {value}", reason)
                 return bool(reason)
             # The dummy encryption keys look like secrets, but must stay.
             return value not in dummy_keys and production.points_outside(key, value)
@@ -312,14 +314,14 @@ class FileCollector:
         for number, volume in enumerate(self._spec.extra_volumes[component]):
             self._current_setting = ("extraVolumes", component, number)
             if self._is_from_production and _hides_file_of_kubeadm(volume):
-                self.note_change(f"left out the volume {volume.name}: {production.WHY_NO_PATHS}")
+                self.note_change(f"left out the volume {volume.name}", production.WHY_NO_PATHS)
                 continue
             adapted = self.adapt_volume(volume, self.flags.get(component, {}))
             if adapted:
                 yield adapted
             else:
                 reason = f"no flag of {component} reads it"
-                self.note_change(f"left out the volume {volume.name}: {reason}")
+                self.note_change(f"left out the volume {volume.name}", reason)
 
     def adapt_volume(self, volume: ExtraVolume, flags: Mapping[str, Any]) -> ExtraVolume | None:
         """Return a volume that a new node can mount; None if the node lacks its file."""

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from kubedrill.cluster.config import node_paths
+from kubedrill.cluster.config.adapting import production
 from kubedrill.cluster.config.config_file import ConfigFile
 from kubedrill.cluster.config.foreign import empty_values
 from kubedrill.cluster.config.node_settings import CONTROL_PLANE_TAINT, MINIMUM_SIZES
@@ -137,6 +138,7 @@ class Translation:
         self._origins: dict[Keys, Keys] = {}
         # The differences from the original file. The keys only serve to remove duplicates.
         self._differences: dict[str, _LocatedMessage] = {}
+        self._routine_differences: list[str] = []
 
     def put(self, path: Sequence[str], value: object, origin: Keys) -> None:
         """Set the kubedrill setting at a key path, such as ("extraArgs", "kubelet", "v")."""
@@ -267,6 +269,8 @@ class Translation:
         key = format_key_path(origin) if self.file.is_kubeadms else origin[-1]
         difference = self._locate(origin, f"left out {format_key_path(origin)}: {why}")
         self._differences.setdefault(f"{key} {why}", difference)
+        if why in production.ROUTINE_REASONS:
+            self._routine_differences.append(difference.text)
 
     def leave_out_rest(
         self, part: Part, reasons: Mapping[str, str], usual: Mapping[str, str]
@@ -286,7 +290,8 @@ class Translation:
         differences = [message.text for message in sorted(self._differences.values())]
         if self.file.is_kubeadms:
             # These messages are shown later, together with those about flags and files.
-            self._settings.setdefault("imported", {}).update(kubeadm=True, changes=differences)
+            imported = self._settings.setdefault("imported", {})
+            imported.update(kubeadm=True, changes=differences, routine=self._routine_differences)
         else:
             for difference in differences:
                 self._say(difference)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from kubedrill.cluster.config import edits
-from kubedrill.cluster.config.adapting import dependencies
+from kubedrill.cluster.config.adapting import dependencies, production
 from kubedrill.cluster.config.adapting.file_collector import FileCollector
 from kubedrill.cluster.config.component_settings import ExtraVolume, Imported
 from kubedrill.cluster.config.edits import Edit
@@ -34,10 +34,14 @@ def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported
             if reason or adapted.describe() != edit.describe():
                 lacking.setdefault(node, []).append(edit)
 
+    imported = spec.imported.model_copy(update={"edits": kept})
     remarks = []
     for reason, edits_by_node in left_out.items():
-        remarks += edits.describe_left_out(edits_by_node, spec.node_keys(), reason)
-    return spec.imported.model_copy(update={"edits": kept}).with_lacking_edits(lacking, remarks)
+        lines = edits.describe_left_out(edits_by_node, spec.node_keys(), reason)
+        remarks += lines
+        if reason in production.ROUTINE_REASONS:
+            imported = imported.with_routine(lines)
+    return imported.with_lacking_edits(lacking, remarks)
 
 
 def remove_overridden_edits(
