@@ -16,7 +16,7 @@ def require(
     until = more.pop("until", None) or max(sample.start for sample in samples) + lane.interval
     figures = outages.compute_figures(lane, samples, [], until)
     sampling = rules.describe_sampling(lane, figures, **more)
-    return rules.judge_requests(limit, figures, samples, sampling, when)
+    return rules.judge_requests(limit, samples, sampling, when)
 
 
 def require_downtime(

@@ -11,10 +11,10 @@ from typing import Any
 
 from kubedrill.drill.judge import limits, outages
 from kubedrill.drill.judge.limits import (
-    DOWNTIME,
     FAILURES,
     LATENCY,
     MIN_REQUESTS,
+    RECOVERY,
     RECOVERY_TIME,
     LimitResult,
     RequestLimit,
@@ -22,7 +22,7 @@ from kubedrill.drill.judge.limits import (
 )
 from kubedrill.drill.judge.load import Excuse
 from kubedrill.drill.judge.measurement import Measurement, from_stored
-from kubedrill.drill.judge.words import limit_words
+from kubedrill.drill.judge.words import limit_words, phrases
 from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import (
@@ -33,12 +33,10 @@ from kubedrill.drill.results.run import (
     Requirement,
     Restored,
     Sample,
-    Window,
 )
-from kubedrill.system.terminal.console import several
 
 # Kinds of requirements on the requests of one probe.
-REQUEST_KINDS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
+REQUEST_KINDS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME, RECOVERY)
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and
 # the run cannot pass.
 AWAKE = "awake"
@@ -68,28 +66,22 @@ def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any
 
 def judge_requests(
     limit: RequestLimit,
-    figures: ProbeFigures,
     samples: Sequence[Sample],
     sampling: Sampling,
     when: str = "",
 ) -> Requirement:
     """Return the requirement that the requests of a probe kept a limit. `when` names its window."""
-    return convert_result(limits.judge_limit(limit, samples, sampling), figures, sampling, when)
+    return convert_result(limits.judge_limit(limit, samples, sampling), sampling, when)
 
 
-def convert_result(
-    result: LimitResult, figures: ProbeFigures, sampling: Sampling, when: str
-) -> Requirement:
+def convert_result(result: LimitResult, sampling: Sampling, when: str) -> Requirement:
     """Return the result of a limit as a requirement, with the conditions of its measurement."""
     limit = result.limit
     conditions = _store_conditions(limit, sampling)
     requirement = limit_words.as_requirement(result, sampling.probe, when, conditions)
-    measured = requirement.measured
-    if limit.kind == DOWNTIME:
-        measured += _describe_failures(figures, limit.window)
     if result.explanation:
-        measured += f"; {result.explanation}"
-    return replace(requirement, measured=measured)
+        return replace(requirement, measured=f"{requirement.measured}; {result.explanation}")
+    return requirement
 
 
 def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]:
@@ -113,34 +105,17 @@ def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]
     return conditions
 
 
-def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
-    """Return clauses on the failed requests, and on a longer gap in another part of the run."""
-    failed = figures.bad
-    gaps = outages.select_gaps(figures.gaps, between)
-    failed_in_part = outages.count_failed_in_gaps(gaps)
-    text = f"; {failed} of {figures.samples} requests failed" if failed else ""
-    if failed_in_part is not None and failed_in_part != failed:
-        text = (
-            f"; {several(failed_in_part, 'request')} failed then, "
-            f"{failed} of {figures.samples} in the whole run"
-        )
-    # The margin of 0.005 s hides differences that two decimals would not show.
-    if between and figures.longest > outages.measure_longest(gaps).value + 0.005:
-        text += f"; another part of the run has an outage of {figures.longest:.2f} s"
-    return text
-
-
 def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -> Requirement:
     """Return the requirement that a probe was never down, worded as a number of failed requests."""
-    share = figures.bad / max(figures.samples, 1)
-    measured = f"{figures.bad} of {figures.samples} ({share:.2%})"
+    measured = phrases.describe_failed(figures.bad, figures.samples)
     if figures.first_bad:
         measured += f", the first at {figures.first_bad}"
     rule = {"kind": "no-failure"}
     for key, value in requirement.rule.items():
         if key in ("lane", "unseen", "explained", "linger"):
             rule[key] = value
-    return replace(requirement, text=f"{title}: no failed request", measured=measured, rule=rule)
+    text = f"{title}: {phrases.describe_limit(FAILURES, 0)}"
+    return replace(requirement, text=text, measured=measured, rule=rule)
 
 
 def mark_undecided(requirement: Requirement, excuse: str, cause: Cause = "other") -> Requirement:

@@ -90,7 +90,7 @@ def _judge_limit(demand: LimitDemand, measured: Measurements) -> Requirement:
         api_stalls=limits.list_api_stalls(measured.samples, measured.load),
     )
     samples = measured.samples[demand.probe]
-    requirement = rules.judge_requests(demand.limit, figures, samples, sampling, demand.when)
+    requirement = rules.judge_requests(demand.limit, samples, sampling, demand.when)
     if demand.counts_failures:
         return rules.as_no_failure(requirement, probe.title, figures)
     return requirement

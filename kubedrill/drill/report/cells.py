@@ -255,13 +255,21 @@ def markdown(run: Run) -> str:
     return "\n".join([*parts, ""])
 
 
+def _format_markdown(cell: Cell | None) -> str:
+    if cell is None or cell.state != "failed":
+        return escape(format_short(cell))
+    figure = _describe_deciding_figure(cell) if cell.requests else ""
+    return f"**{_state_word(cell)}** {escape(figure)}".strip()
+
+
 def _markdown_table(cells: Sequence[Cell]) -> Iterator[str]:
     table = CellTable.of(cells)
     if cells:
         yield f"| row | request | {' | '.join(map(escape, table.events))} |"
         yield "|---" * (len(table.events) + 2) + "|"
-    for name, request, *texts in table.texts():
-        states = [escape(text).replace("FAIL", "**FAIL**") for text in texts]
+    for name, row in table.rows:
+        request = table.request(name)
+        states = map(_format_markdown, row)
         yield f"| {escape(name)} | {escape(request)} | {' | '.join(states)} |"
     yield ""
     for cause, where in locate_notes(cells).items():

@@ -69,10 +69,6 @@ def pair_probes_with_figures(
         yield name, probes.get(name), figures.get(name)
 
 
-def titles(run: Run) -> dict[str, str]:
-    return {probe.name: probe.title for probe in run.lanes}
-
-
 def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
     note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
     if figures is None:

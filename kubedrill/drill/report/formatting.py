@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from kubedrill.drill.judge.words import limit_words
+from kubedrill.drill.judge.words import phrases
 from kubedrill.system.masking.masks import SECRETS
 
 # Shown in place of a missing value.
@@ -53,7 +53,7 @@ def milliseconds(value: float | None) -> str:
     """Format a latency that is given in seconds: '3.2 ms', '412 ms'."""
     if value is None or not math.isfinite(value):
         return NO_VALUE
-    return limit_words.milliseconds(value)
+    return phrases.milliseconds(value)
 
 
 def percent(share: float) -> str:

@@ -200,15 +200,7 @@ def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
     ordered = sorted(
         run.requirements, key=lambda requirement: figures.STATES.index(requirement.state)
     )
-    titles = figures.titles(run)
-    described = []
-    for requirement in ordered:
-        probe = requirement.rule.get("lane", "")
-        text = requirement.text
-        if probe in titles:
-            text = text.replace(titles[probe], words.name_target(run, probe), 1)
-        described.append((text, requirement))
-    return described
+    return [(words.describe_demand(run, requirement), requirement) for requirement in ordered]
 
 
 def _choose_tone(text: str) -> str:
@@ -263,7 +255,7 @@ def _describe_fault(run: Run, fault: FaultSpan) -> dict[str, str]:
         lasted = formatting.seconds(fault.healed - fault.injected)
     return {
         "name": fault.name,
-        "target": words.name_nodes(run, fault.target),
+        "target": words.name_fault_target(run, fault),
         "role": fault.role,
         "injected": formatting.moment(fault.injected),
         "healed": healed,

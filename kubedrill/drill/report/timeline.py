@@ -10,7 +10,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS, is_within
-from kubedrill.drill.judge.words.requirement_sentences import name_nodes, name_target
+from kubedrill.drill.judge.words.requirement_sentences import (
+    name_fault_target,
+    name_node,
+    name_target,
+)
 from kubedrill.drill.report import history_rows
 from kubedrill.drill.report.figures import pair_probes_with_figures
 from kubedrill.drill.report.formatting import milliseconds, moment, seconds, shortened
@@ -164,7 +168,7 @@ def _add_probes(
 
 
 def _add_faults(rows: list[_Row], run: Run, end: float) -> None:
-    faults = [replace(fault, target=name_nodes(run, fault.target)) for fault in run.faults]
+    faults = [replace(fault, target=name_fault_target(run, fault)) for fault in run.faults]
     if len(faults) > _MOST_FAULT_ROWS:
         bars = [
             _draw_fault(fault, number, len(rows), end) for number, fault in enumerate(faults, 1)
@@ -271,7 +275,7 @@ def _draw_history(history_row: HistoryRow, row: int) -> _Row:
 
 def _draw_address_holder(run: Run, node: str, row: int) -> _Row:
     """Return the row that shows when a node held the API's floating address."""
-    title = f"Address held by {name_nodes(run, node)}"
+    title = f"Address held by {name_node(run, node)}"
     spans = [(holder.start, holder.end) for holder in run.endpoint.holders if holder.node == node]
     lines = [[title, f"{moment(start)} to {moment(end)}"] for start, end in spans]
     bars = _draw_bars(f"holder {node}", spans, lines, row, 0.4, "$event")

@@ -31,6 +31,10 @@ _USER_PROBE_TITLE = re.compile(r"(.*) from (pods|your machine|this \w+)")
 _SERVICE_ADDRESS = re.compile(
     r"([a-z0-9-]+/[a-z0-9-]+)(:(?!slow\d*$)[a-z0-9-]+(:grpc)?)?(/\S*)?( \(\d+\))?"
 )
+_NODE_KEY = re.compile(r"(control-plane|worker|etcd)-\d+|load-balancer")
+# The text of a limit on the recovery after NotReady, which was stored as one of 0 failures.
+_RECOVERY_TEXT = re.compile(r": recovery within (\S+) s after the node is NotReady")
+_NO_RECOVERY_NEEDED = 1e9
 # Patterns whose first group is the reason why a requirement is undecided.
 _DOUBT_PATTERNS = (
     r", but (.+?); \S+ s are allowed",
@@ -62,6 +66,39 @@ def migrate(report: dict[str, Any]) -> None:
     report.setdefault(
         "lacks_precondition", any(step["text"] == report.get("ended") for step in steps)
     )
+    # The same releases had these values only in sentences.
+    for fault in report.get("faults", ()):
+        if "nodes" not in fault:
+            fault["nodes"] = _read_nodes(fault["target"], report["cluster"].get("name", ""))
+    search = report.get("search")
+    if search and "lost" not in search:
+        lost, words, _ = search["sentence"].partition(" never came back, after ")
+        search["lost"] = lost if words else ""
+    for requirement in report.get("requirements", ()):
+        _name_recovery(requirement)
+        found = requirement.get("found") or {}
+        if not requirement["rule"] and found.keys() >= {"next", "problems"}:
+            found.setdefault("ends_drill", found["problems"][0] in report.get("ended", ""))
+
+
+def _read_nodes(target: str, cluster: str) -> list[str]:
+    """Return the host names in a fault's target. Only nodes were ever listed with commas."""
+    names = target.split(", ")
+    keys = [name.removeprefix(f"{cluster}-") for name in names]
+    if cluster and all(map(_NODE_KEY.fullmatch, keys)):
+        return [f"{cluster}-{key}" for key in keys]
+    return names if len(names) > 1 else []
+
+
+def _name_recovery(requirement: dict[str, Any]) -> None:
+    rule = requirement["rule"]
+    if rule.get("kind") != "failures" or rule.get("at_most"):
+        return
+    limit = _RECOVERY_TEXT.search(requirement["text"])
+    if limit:
+        rule.update(kind="recovery", at_most=float(limit[1]))
+    elif ": it need not recover" in requirement["text"]:
+        rule.update(kind="recovery", at_most=_NO_RECOVERY_NEEDED)
 
 
 def _migrate_to_format_2(report: dict[str, Any]) -> None:

@@ -117,8 +117,10 @@ class FaultSpan:
     """A fault, from its injection until it was healed.
 
     Args:
+        target: what the fault was aimed at, for display.
         role: why the target was chosen: 'leads etcd'.
         healed: None if the undo failed.
+        nodes: the full host names of the nodes in `target`; empty if that is no node.
     """
 
     name: str
@@ -126,6 +128,7 @@ class FaultSpan:
     role: str
     injected: float
     healed: float | None
+    nodes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -494,6 +497,7 @@ class SearchRecord:
         possible: how many steps it could have played.
         found: the shortest sequence of steps that has failed again, in words.
         advice: where its drill is.
+        lost: what never came back. Without it, `sentence` has the run's own reason for a failure.
     """
 
     sentence: str = ""
@@ -503,6 +507,7 @@ class SearchRecord:
     without_verdict: int = 0
     found: tuple[str, ...] = ()
     advice: str = ""
+    lost: str = ""
 
     def __bool__(self) -> bool:
         return bool(self.sentence)

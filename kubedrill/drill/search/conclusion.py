@@ -92,6 +92,7 @@ def build_run(result: SearchResult, advice: str) -> Run:
         without_verdict=len(exploration.list_steps("inconclusive")),
         found=tuple(map(str, result.shortest.steps)) if result.shortest else (),
         advice=advice,
+        lost=result.deciding.lost,
     )
     is_cut_short = exploration.is_interrupted and result.verdict == "inconclusive"
     return replace(

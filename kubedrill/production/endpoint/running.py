@@ -146,8 +146,7 @@ class SetUpEndpoint(ApiEndpoint):
         nodes = self.list_nodes() if self.floats else []
         for node in nodes:
             output = self._run(node, "sh", "-c", f"cat {node_files.ADDRESS_LOG}; date +%s.%N")
-            # `fault.target` is a comma-separated list of node names.
-            fault_times = [fault.injected for fault in faults if node in fault.target.split(", ")]
+            fault_times = [fault.injected for fault in faults if node in fault.nodes]
             holders += parse_holding_periods(
                 node, output, self.addresses.floating, self._now(), fault_times
             )

@@ -35,7 +35,7 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str, summary: st
     ("name", "remedy", "reason"),
     [
         ("sick-node", "tainted", "requests stop failing within 10 s"),
-        ("lost-heartbeats", "watchdog", "never down"),
+        ("lost-heartbeats", "watchdog", "no failed request"),
     ],
     ids=["sick-node", "lost-heartbeats"],
 )

@@ -42,7 +42,7 @@ def test_without_leaving_the_balancer_first_reads_fail(lab: Cluster, console: Co
     )
     demand(run, "failed")
     assert (
-        "through the load balancer while there is one, each on a new connection: never down"
+        "through the load balancer while there is one, each on a new connection: no failed request"
         in run.reason
     )
     assert Journal.of(lab.spec.name).is_empty()

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from kubedrill.apps.rehearsal.evidence import Dependency, EventPart, PlayedEvent
 from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow
 from kubedrill.drill.judge.outages import count_failed, percentile
-from kubedrill.drill.judge.words.limit_words import milliseconds
+from kubedrill.drill.judge.words.phrases import milliseconds
 
 
 def list_parts_for(row: str, event: PlayedEvent) -> list[EventPart]:

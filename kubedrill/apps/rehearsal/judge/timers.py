@@ -20,7 +20,8 @@ from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.drill.judge.outages import is_within, select_failed
-from kubedrill.drill.judge.words.cell_sentences import TIMERS, describe_briefly
+from kubedrill.drill.judge.words.cell_sentences import TIMERS
+from kubedrill.drill.judge.words.phrases import describe_allowed
 from kubedrill.drill.results.run import Sample
 
 _DOUBT = "this cluster's timers are shorter than production's"
@@ -68,7 +69,7 @@ def check(
             worst = max(beyond, key=lambda item: (item.is_certain, item.value))
             text = (
                 f"with production's timers, {row} {_describe(kind, worst)} during "
-                f"{event.kind.name} (allowed: {describe_briefly(kind, limit)})"
+                f"{event.kind.name} (allowed: {describe_allowed(kind, limit)})"
             )
             is_harm = worst.is_certain and worst.value > bound
             omission = RunOmission("harm" if is_harm else "untested", TIMERS, text)

@@ -310,6 +310,14 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
     return list(tables.items())
 
 
+def is_in_table(run: Run, requirement: Requirement) -> bool:
+    """Return whether `list_tables` shows a requirement. Restarts need their controller's row."""
+    if requirement.kind != RestartCount.KIND:
+        return requirement.kind in _TYPES_BY_KIND
+    rows = [item for item in run.requirements if item.kind == ControllerRow.KIND]
+    return requirement.ok or any(row.rule["name"] == requirement.rule["name"] for row in rows)
+
+
 def describe_pass(requirements: Iterable[Requirement]) -> str:
     """Summarize a passed run by its slowest controller; return '' if it measured none."""
     observations = read_observations(requirements)

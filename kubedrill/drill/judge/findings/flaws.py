@@ -7,9 +7,11 @@ from kubedrill.drill.results.run import Requirement, Run
 
 # The `kind` of these requirements.
 FLAWS_KIND = "flaws"
-# Keys of `Requirement.found`: the step to a decision, and the side of a runbook's stop.
+# Keys of `Requirement.found`: the step to a decision, the side of a runbook's stop, and whether an
+# obstacle is the error with which its drill has broken off.
 NEXT_STEP = "next"
 SIDE = "side"
+ENDS_DRILL = "ends_drill"
 
 
 @dataclass(frozen=True)
@@ -40,9 +42,9 @@ def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requiremen
     )
 
 
-def leave_undecided(text: str, obstacle: Flaw) -> Requirement:
+def leave_undecided(text: str, obstacle: Flaw, *, ends_drill: bool = False) -> Requirement:
     """Return a requirement that an obstacle kept from being tested."""
-    found = {"problems": [obstacle.problem], NEXT_STEP: obstacle.cure}
+    found = {"problems": [obstacle.problem], NEXT_STEP: obstacle.cure, ENDS_DRILL: ends_drill}
     # JUnit and pytest show only `measured`, so it includes the next step.
     measured = f"{obstacle.problem}; {obstacle.cure}"
     return Requirement(text, measured, ok=False, undecided="other", found=found)

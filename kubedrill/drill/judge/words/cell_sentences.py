@@ -1,11 +1,14 @@
 """Write the one-line verdict of a rehearsal, from the values in its result table."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.drill.judge.words.limit_words import LIMIT_TEXTS
-from kubedrill.drill.judge.words.requirement_sentences import format_seconds, is_lasting
+from kubedrill.drill.judge.measurement import from_stored
+from kubedrill.drill.judge.words import phrases
+from kubedrill.drill.judge.words.phrases import Finding
+from kubedrill.drill.judge.words.requirement_sentences import is_lasting
 from kubedrill.drill.results.run import Cell, Run
 
 # Kinds of limits in `Cell.limits` and `Cell.missed`, in addition to the limits on requests.
@@ -18,13 +21,6 @@ VERIFY_ROW = "--verify"
 COMPLETION_ROW = "the event ends"
 # The kinds of rows that send no real request, each with what it tests instead.
 SHALLOW_KINDS = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
-_LIMITS = LIMIT_TEXTS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
-_BRIEF_LIMITS = {
-    DOWNTIME: "{:g} s",
-    FAILURES: "{:g} %",
-    LATENCY: "p99 of {:g} ms",
-    RECOVERY_TIME: "recovery in {:g} s",
-}
 
 
 def describe_verdict(run: Run) -> str:
@@ -75,8 +71,9 @@ def _describe_lasting(described_cell: Cell, cells: Sequence[Cell]) -> str:
     if cell is None or (cell is described_cell and find_main_limit(cell) == RECOVERY_TIME):
         return ""
     where = "" if cell is described_cell else f" to {cell.service} during {cell.event}"
-    how = "kept failing until" if cell.has_recovered else "were still failing"
-    return f"; requests{where} {how} {format_seconds(cell.recovery or 0)} after the fault"
+    seconds = cell.recovery or 0
+    failing = phrases.describe_failing(seconds, "the fault", has_recovered=cell.has_recovered)
+    return f"; requests{where} {failing}"
 
 
 def _is_lasting(cell: Cell) -> bool:
@@ -111,7 +108,7 @@ def _describe_failed_check(check: Cell, cells: Sequence[Cell]) -> str:
     meanwhile = [cell for cell in cells if cell.event == check.event and cell.kind != "pods"]
     lost = sum(cell.failed for cell in meanwhile)
     sent = sum(cell.requests for cell in meanwhile)
-    clients = f"{lost} of {sent} requests failed" if lost else "no request failed"
+    clients = phrases.describe_failed(lost, sent) if lost else "no request failed"
     return f"{_describe_harm(check)}; {clients} meanwhile" if sent else _describe_harm(check)
 
 
@@ -144,6 +141,23 @@ def find_outage_seconds(cell: Cell) -> float:
     return cell.downtime if is_outage else 0.0
 
 
+def read_finding(cell: Cell) -> Finding:
+    """Return the figure that describes a cell's requests best."""
+    counts = (cell.failed, cell.requests)
+    if cell.missed == (LATENCY,):
+        return Finding(LATENCY, from_stored(cell.p99), cell.limits.get(LATENCY), *counts)
+    if cell.missed == (RECOVERY,):
+        return Finding(RECOVERY, 1)
+    if find_main_limit(cell) == RECOVERY_TIME:
+        finding = Finding(RECOVERY_TIME, cell.recovery or 0, cell.limits[RECOVERY_TIME])
+        is_met = cell.state == "ok" and cell.has_recovered
+        return replace(finding, is_unfinished=not cell.has_recovered, is_met=is_met)
+    if find_outage_seconds(cell):
+        return Finding(DOWNTIME, cell.downtime, cell.limits.get(DOWNTIME))
+    share = 100 * cell.failed / max(cell.requests, 1)
+    return Finding(FAILURES, share, cell.limits.get(FAILURES), *counts)
+
+
 def _describe_harm(cell: Cell) -> str:
     """Return a clause that says what went wrong in a cell."""
     during = f"during {cell.event}"
@@ -155,21 +169,12 @@ def _describe_harm(cell: Cell) -> str:
         was_killed = failures.KILLED in cell.failures
         how = "was killed at the end of its grace period" if was_killed else "crashed"
         return f"a container of {cell.service} {how} {during}"
-    if cell.missed == (LATENCY,):
-        p99 = "unknown" if cell.p99 is None else f"{cell.p99 * 1000:.0f} ms"
-        return f"the p99 latency of {cell.service} was {p99} {during}"
-    if cell.missed == (RECOVERY,):
-        return f"{cell.service} went on losing requests {during}"
-    unrecovered = "" if cell.has_recovered else ", and did not recover"
+    finding = read_finding(cell)
+    harm = finding.describe(cell.service, f" {during}")
+    if cell.has_recovered or finding.kind not in (DOWNTIME, RECOVERY_TIME):
+        return harm
     # Without a limit, the cell is from a drill, whose measurement ends when it undoes the fault.
-    if unrecovered and cell.state == "no limit":
-        unrecovered += " before the undo"
-    if find_main_limit(cell) == RECOVERY_TIME:
-        recovery = format_seconds(cell.recovery or 0)
-        return f"{cell.service} kept failing for {recovery} {during}{unrecovered}"
-    if find_outage_seconds(cell):
-        return f"{cell.service} was down for {format_seconds(cell.downtime)} {during}{unrecovered}"
-    return f"{cell.service} lost {cell.failed} of {cell.requests} requests {during}"
+    return f"{harm}, and did not recover{' before the undo' if cell.state == 'no limit' else ''}"
 
 
 def _describe_check(cell: Cell) -> str:
@@ -188,13 +193,8 @@ def _describe_allowed(cell: Cell) -> str:
         return ""
     if not kind or cell.state == "no limit":
         return "" if cell.state in ("failed", "undecided") else " (no limit was set)"
-    limit = describe_briefly(kind, cell.limits[kind])
-    is_harm_a_count = not find_outage_seconds(cell)
-    if is_harm_a_count and cell.limits[kind] == 0:
-        limit = "none"
-    elif is_harm_a_count and kind == DOWNTIME:
-        limit = f"an outage of {limit}"
-    return f" (allowed: {limit})"
+    allowed = phrases.describe_allowed(kind, cell.limits[kind], beside=read_finding(cell).kind)
+    return f" (allowed: {allowed})"
 
 
 def find_main_limit(cell: Cell) -> str:
@@ -203,28 +203,12 @@ def find_main_limit(cell: Cell) -> str:
     return next((kind for kind in kinds if kind in cell.limits and kind != CONTAINERS), "")
 
 
-def describe_briefly(kind: str, limit: float) -> str:
-    """Return a limit on requests in few words: '5 s'."""
-    if kind == RECOVERY:
-        return f"until {limit:g} s after the node is NotReady"
-    if kind == FAILURES and not limit:
-        return "0 s"
-    return _BRIEF_LIMITS[kind].format(_in_shown_unit(kind, limit))
-
-
 def describe_limits(limits: Mapping[str, float]) -> str:
     """Return limits in words."""
     clauses = []
     for kind, limit in limits.items():
         if kind == CONTAINERS:
             clauses.append("no container is killed or crashes")
-        elif kind in (DOWNTIME, FAILURES) and not limit:
-            clauses.append("no failed request")
         else:
-            clauses.append(_LIMITS[kind].format(_in_shown_unit(kind, limit)))
+            clauses.append(phrases.describe_limit(kind, limit))
     return ", and ".join(clauses)
-
-
-def _in_shown_unit(kind: str, limit: float) -> float:
-    """Return a limit on latency in milliseconds, and any other limit unchanged."""
-    return 1000 * limit if kind == LATENCY else limit

@@ -4,25 +4,11 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.drill.judge.limits import (
-    DOWNTIME,
-    FAILURES,
-    LATENCY,
-    NO_RECOVERY_NEEDED,
-    RECOVERY,
-    RECOVERY_TIME,
-    Doubt,
-    LimitResult,
-)
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, Doubt, LimitResult
 from kubedrill.drill.judge.measurement import to_stored
+from kubedrill.drill.judge.words import phrases
 from kubedrill.drill.results.run import ProbeInfo, Requirement
 
-LIMIT_TEXTS = {
-    DOWNTIME: "no outage longer than {:g} s",
-    FAILURES: "at most {:g} % of requests fail",
-    RECOVERY_TIME: "requests stop failing within {:g} s",
-    RECOVERY: "recovery within {:g} s after the node is NotReady",
-}
 DOUBT_TEXTS = {
     Doubt.SLOW_NODES: "the nodes are slower than real hardware, too slow for a verdict",
     Doubt.FEW: "too few requests were sent",
@@ -52,19 +38,16 @@ def as_requirement(
     if limit.window and not when:
         when = name_window(*limit.window)
     rule = {
-        # Reports store DOWNTIME as 'gap', RECOVERY as a limit of 0 failures, and a probe as 'lane'.
-        "kind": {DOWNTIME: "gap", RECOVERY: FAILURES}.get(limit.kind, limit.kind),
+        # Reports store DOWNTIME as 'gap', and a probe as 'lane'.
+        "kind": "gap" if limit.kind == DOWNTIME else limit.kind,
         "lane": probe.name,
-        "at_most": 0 if limit.kind == RECOVERY else limit.at_most,
+        "at_most": limit.at_most,
         "between": list(limit.window) if limit.window else None,
         "when": when,
         **conditions,
     }
-    text = f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}"
-    if when:
-        text += f" ({when})"
     return Requirement(
-        text=text,
+        text=f"{probe.title}: {phrases.describe_limit(limit.kind, limit.at_most, when)}",
         measured=_describe_figure(result),
         ok=result.state == "met",
         rule=rule,
@@ -98,44 +81,23 @@ def _collect_values(result: LimitResult) -> dict[str, Any]:
     return values
 
 
-def milliseconds(seconds: float) -> str:
-    """Format a latency: '3.2 ms', '412 ms'."""
-    # From 99.5 ms on, show whole milliseconds.
-    return f"{seconds * 1000:.1f} ms" if seconds < 0.0995 else f"{seconds * 1000:,.0f} ms"
-
-
-def _describe_limit(kind: str, at_most: float) -> str:
-    if at_most == NO_RECOVERY_NEEDED:
-        return "it need not recover, as in the baseline"
-    if kind == LATENCY:
-        return f"p99 of latency is at most {milliseconds(at_most)}"
-    if kind == DOWNTIME and at_most == 0:
-        return "never down"
-    return LIMIT_TEXTS[kind].format(at_most)
-
-
 def _describe_figure(result: LimitResult) -> str:
-    kind = result.limit.kind
-    measured = result.figure.value
-    if kind == FAILURES:
-        return f"{result.failed} of {result.sent} ({measured:.1f} %)"
-    if kind == LATENCY and measured == math.inf:
-        return f"p99 unknown, since {result.failed} failed, of {result.sent} requests"
-    if kind == LATENCY:
-        return f"p99 {milliseconds(measured)} of {result.sent} requests"
-    if result.doubt is Doubt.FEW:
+    limit, figure = result.limit, result.figure
+    failed = phrases.describe_failed(result.failed, result.sent)
+    if limit.kind == FAILURES:
+        return f"{failed} ({figure.value:.1f} %)"
+    if result.doubt is Doubt.FEW and limit.kind != LATENCY:
         return "unknown"
-    if kind == DOWNTIME:
-        # If no outage is allowed, the bounds count failed requests, and are no seconds to show.
-        bound = "" if result.limit.allows_no_failure else _describe_bound(result)
-        return f"longest outage {measured:.2f} s{bound}"
-    # For RECOVERY, the figure is a flag: 1 if requests did not recover, and 0 if they did.
-    if kind == RECOVERY:
-        return "requests went on failing" if measured else "requests succeeded again"
-    failed = f"{result.failed} of {result.sent} requests failed"
-    if measured == math.inf:
-        return f"no recovery, still failing after {result.figure.at_least:.2f} s; {failed}"
-    return f"recovery after {measured:.2f} s{_describe_bound(result)}; {failed}"
+    is_unfinished = figure.value == math.inf and limit.kind != LATENCY
+    value = figure.at_least if is_unfinished else figure.value
+    finding = phrases.Finding(limit.kind, value, is_unfinished=is_unfinished)
+    words = f"{finding.quantity} {finding.format_figure(is_exact=True)}"
+    # If no outage is allowed, the bounds count failed requests, and are no seconds to show.
+    if not (limit.kind in (LATENCY, RECOVERY) or limit.allows_no_failure or is_unfinished):
+        words += _describe_bound(result)
+    if limit.kind == DOWNTIME and limit.window:
+        failed = phrases.describe_failed(result.failed, None)
+    return f"{words}; {failed}" if result.failed else words
 
 
 def _describe_bound(result: LimitResult) -> str:

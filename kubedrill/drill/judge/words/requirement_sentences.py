@@ -13,12 +13,15 @@ from kubedrill.drill.judge import outages, quorum, recoveries
 from kubedrill.drill.judge.findings import controllers, flaws, lost_agents
 from kubedrill.drill.judge.findings.lost_settings import SETTINGS_KIND
 from kubedrill.drill.judge.findings.omissions import OMISSION_KIND
-from kubedrill.drill.judge.limits import RECOVERY_TIME
-from kubedrill.drill.judge.requirements import EXPECTATION
-from kubedrill.drill.judge.words.limit_words import milliseconds
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
+from kubedrill.drill.judge.measurement import from_stored
+from kubedrill.drill.judge.requirements import EXPECTATION, REQUEST_KINDS
+from kubedrill.drill.judge.words import phrases
+from kubedrill.drill.judge.words.phrases import Finding, format_seconds
 from kubedrill.drill.results import probe_names
 from kubedrill.drill.results.run import (
     USER_PROBE_PREFIX,
+    FaultSpan,
     Gap,
     ProbeFigures,
     Recovery,
@@ -38,11 +41,6 @@ _PLURAL_PROBES = (
     "pod-watch",
     "pod-watch-plain",
 )
-_LIMIT_FORMATS = {
-    "failures": "{:g} % failed",
-    "latency": "p99 of {:g} ms",
-    RECOVERY_TIME: "recovery {:g} s",
-}
 # Failures count as *lasting* if they went on for longer than the longest outage times this factor,
 # plus this margin in seconds.
 _LASTING_FACTOR = 2
@@ -66,14 +64,19 @@ def name_target(run: Run, probe: str) -> str:
     return info.target or info.title
 
 
-def name_nodes(run: Run, nodes: str) -> str:
-    """Return comma-separated names of nodes, such as a fault's target, without their cluster's."""
-    prefix = f"{run.cluster['name']}-" if "name" in run.cluster else ""
-    names = []
-    for name in nodes.split(", "):
-        key = name.removeprefix(prefix)
-        names.append(key if _NODE_KEY.fullmatch(key) else name)
-    return ", ".join(names)
+def name_node(run: Run, node: str) -> str:
+    """Return the name of a node without that of its cluster."""
+    key = node.removeprefix(f"{run.cluster['name']}-") if "name" in run.cluster else node
+    return key if _NODE_KEY.fullmatch(key) else node
+
+
+def list_fault_targets(run: Run, fault: FaultSpan) -> list[str]:
+    """Return the short names of a fault's nodes, or else the name of the one thing that it hit."""
+    return [name_node(run, name) for name in fault.nodes or [fault.target]]
+
+
+def name_fault_target(run: Run, fault: FaultSpan) -> str:
+    return ", ".join(list_fault_targets(run, fault))
 
 
 def is_user_probe(run: Run, probe: str) -> bool:
@@ -81,21 +84,74 @@ def is_user_probe(run: Run, probe: str) -> bool:
     return probe.startswith(USER_PROBE_PREFIX) and not name_target(run, probe).startswith("drill/")
 
 
-def format_seconds(value: float, limit: float | None = None) -> str:
-    """Format a time with one decimal, or with two if it would look like 0 or like its limit."""
-    rounded = round(value, 1)
-    is_misleading = rounded in (0, limit) and value != rounded
-    return f"{value:.2f} s" if is_misleading else f"{value:.1f} s"
+def read_limit(item: Requirement) -> tuple[str, float]:
+    """Return the kind and the value of a requirement of REQUEST_KINDS."""
+    kind = DOWNTIME if item.kind in ("gap", "no-failure") else item.kind
+    return kind, item.rule.get("at_most", 0)
+
+
+def describe_demand(run: Run, item: Requirement) -> str:
+    """Return what must be true. Unlike the stored text, it names a probe as its user does."""
+    if item.kind not in REQUEST_KINDS or not item.is_on_probe:
+        return item.text
+    limit = phrases.describe_limit(*read_limit(item), item.rule.get("when", ""))
+    return f"{name_target(run, item.rule['lane'])}: {limit}"
+
+
+def read_finding(run: Run, item: Requirement) -> Finding | None:
+    """Return what a limit on requests has found; None for any other requirement.
+
+    An old report may lack the values. Then the result is None, too.
+    """
+    kind, at_most = read_limit(item)
+    figures = find_figures(run, item)
+    if kind == DOWNTIME and figures:
+        gaps = list_outages(run, item)
+        longest = max(gaps, key=lambda gap: gap.measured, default=None)
+        if not longest:
+            return Finding(DOWNTIME, 0, at_most)
+        failed = sum(gap.bad or 1 for gap in gaps)
+        is_unfinished = figures.is_unfinished(longest.end)
+        return Finding(DOWNTIME, longest.measured, at_most, failed, is_unfinished=is_unfinished)
+    values = item.found
+    if kind == DOWNTIME or item.kind not in REQUEST_KINDS or "measured" not in values:
+        return None
+    value = from_stored(values["measured"])
+    is_unfinished = False
+    if kind == RECOVERY_TIME and value == math.inf:
+        value, is_unfinished = values["at_least"], True
+    elif kind == RECOVERY:
+        is_unfinished = not value and values.get("at_most") != 0
+    failed, sent = int(values.get("failed") or 0), int(values.get("sent") or 0)
+    return Finding(kind, value, at_most, failed, sent, is_unfinished, item.ok)
+
+
+def find_longest_outage(figures: ProbeFigures) -> Finding:
+    """Return the longest outage of a probe in the whole run."""
+    start, end = find_longest_window(figures.windows)
+    is_unfinished = end > start and figures.is_unfinished(end)
+    return Finding(DOWNTIME, end - start, failed=figures.bad, is_unfinished=is_unfinished)
 
 
 def describe_result(run: Run, item: Requirement) -> tuple[str, str]:
     """Return what was measured and allowed, and an optional suffix that counts the failures."""
+    finding = read_finding(run, item)
+    if not finding:
+        return _describe_other_kind(item), ""
+    kind, at_most = read_limit(item)
+    sentence = _describe_finding(run, item.rule.get("lane", ""), finding, describe_period(item))
+    allowed = f" (allowed: {phrases.describe_allowed(kind, at_most, beside=kind)})"
     figures = find_figures(run, item)
-    if figures and item.kind in ("gap", "no-failure"):
-        return _describe_downtime(run, item, figures)
-    if item.kind == RECOVERY_TIME:
-        return _describe_recovery_limit(run, item)
-    return _describe_other_kind(run, item), ""
+    if kind == DOWNTIME and figures:
+        return _complete_downtime(run, item, figures, sentence, allowed)
+    if kind in (FAILURES, LATENCY):
+        return f"{sentence}{allowed}", ""
+    count_suffix = f"; {phrases.describe_failed(finding.failed, finding.sent)} then"
+    if kind == RECOVERY_TIME and finding.is_unfinished and finding.value:
+        sentence += f", {_describe_open_end(run, item)}"
+    elif kind == RECOVERY_TIME and not (finding.is_unfinished or finding.value):
+        allowed = ", apart from one lone timeout" if finding.failed else ""
+    return f"{sentence}{allowed}", count_suffix
 
 
 def describe_requirement(run: Run, item: Requirement) -> str:
@@ -106,7 +162,7 @@ def describe_requirement(run: Run, item: Requirement) -> str:
     explanation = item.found.get("explanation")
     if explanation:
         return f"{measured}{count_suffix}; {explanation}"
-    if not doubt or doubt in measured:
+    if not doubt:
         return f"{measured}{count_suffix}"
     if figures and _begins_after_sampling(item, figures):
         return f"no request was sent to {name_target(run, figures.lane)}{describe_period(item)}"
@@ -147,60 +203,24 @@ def describe_period(item: Requirement) -> str:
     return f' in the period "{name}"' if name else ""
 
 
-def describe_allowed(item: Requirement) -> str:
-    """Return the limit of a requirement on a probe: '3 s'."""
-    limit = item.rule.get("at_most", 0)
-    if item.kind == "latency":
-        limit *= 1000
-    return _LIMIT_FORMATS.get(item.kind, "{:g} s").format(limit)
+def _describe_finding(run: Run, probe: str, finding: Finding, period: str = "") -> str:
+    return finding.describe(name_target(run, probe), period, is_plural=probe in _PLURAL_PROBES)
 
 
-def _describe_downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
-    """Return a sentence on the longest outage, and an optional suffix that counts the failures."""
+def _complete_downtime(
+    run: Run, item: Requirement, figures: ProbeFigures, sentence: str, allowed: str
+) -> tuple[str, str]:
+    """Return the result of `describe_result` for a limit on outages."""
     gaps = list_outages(run, item)
     between = item.rule.get("between")
-    subject_was = _subject_with_verb(run, figures.lane)
     if not gaps:
-        count_suffix = "" if between else f"; {_describe_failed(figures)}"
-        return f"{subject_was} never down{describe_period(item)}", count_suffix
-    longest = max(gaps, key=lambda gap: gap.measured)
-    length = _describe_length(figures, longest.start, longest.end, item.rule.get("at_most"))
-    sentence = f"{subject_was} {length}{describe_period(item)} (allowed: {describe_allowed(item)})"
-    sentence += describe_lasting(list_fault_recoveries(figures, between), longest.measured)
+        return sentence, "" if between else f"; {_describe_failed(figures)}"
+    fault_recoveries = list_fault_recoveries(figures, between)
+    sentence += allowed + describe_lasting(fault_recoveries, find_outage_seconds(run, item))
     failed = outages.count_failed_in_gaps(gaps)
     if between and failed is not None:
-        return sentence, f"; {several(failed, 'request')} failed then"
+        return sentence, f"; {phrases.describe_failed(failed, None)}"
     return sentence, f"; {_describe_failed(figures)}"
-
-
-def _describe_length(
-    figures: ProbeFigures, start: float, end: float, limit: float | None = None
-) -> str:
-    how = "still down at the end, after" if figures.is_unfinished(end) else "down for"
-    return f"{how} {format_seconds(end - start, limit)}"
-
-
-def _describe_recovery_limit(run: Run, item: Requirement) -> tuple[str, str]:
-    """Return a sentence on a recovery, and an optional suffix that counts the failures."""
-    target = name_target(run, item.rule["lane"])
-    values = item.found
-    limit = f"(allowed: {item.rule['at_most']:g} s)"
-    count_suffix = f"; {values['failed']} of {values['sent']} requests failed then"
-    has_recovered = values["measured"] is not None
-    if not has_recovered and not values["at_least"]:
-        return f"{target} showed no recovery{describe_period(item)} {limit}", count_suffix
-    if not has_recovered:
-        failing = f"{format_seconds(values['at_least'])}{describe_period(item)}"
-        return (
-            f"{target} kept failing for {failing}, {_describe_open_end(run, item)} {limit}",
-            count_suffix,
-        )
-    if values["measured"] == 0:
-        lone = ", apart from one lone timeout" if values["failed"] else ""
-        return f"{target} needed no recovery{describe_period(item)}{lone}", count_suffix
-    failing = format_seconds(values["measured"], item.rule["at_most"])
-    verb = "recovered in" if item.ok else "kept failing for"
-    return f"{target} {verb} {failing}{describe_period(item)} {limit}", count_suffix
 
 
 def _describe_open_end(run: Run, item: Requirement) -> str:
@@ -284,36 +304,29 @@ def describe_lasting(candidates: Sequence[Recovery], longest_outage: float) -> s
     worst = recoveries.find_longest(lasting)
     if worst is None:
         return ""
-    how = "were still failing" if worst.seconds is None else "kept failing until"
     since = "the fault" if worst.fault else "the first one"
-    return f", but requests {how} {format_seconds(worst.lasted)} after {since}"
+    failing = phrases.describe_failing(worst.lasted, since, has_recovered=worst.seconds is not None)
+    return f", but requests {failing}"
 
 
 def describe_unlimited_probe(run: Run, figures: ProbeFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
-    if not figures.has_failed_requests:
-        return f"{_subject_with_verb(run, figures.lane)} never down; {_describe_failed(figures)}"
-    return f"{describe_longest(run, figures, ' (no limit was set)')}; {_describe_failed(figures)}"
+    remark = " (no limit was set)" if figures.has_failed_requests else ""
+    return f"{describe_longest(run, figures, remark)}; {_describe_failed(figures)}"
 
 
 def describe_longest(run: Run, figures: ProbeFigures, remark: str = "") -> str:
     """Describe the longest outage of a probe, and failures that outlasted it."""
-    start, end = find_longest_window(figures.windows)
+    outage = _describe_finding(run, figures.lane, find_longest_outage(figures))
     lasting = describe_lasting(list_fault_recoveries(figures, None), figures.longest)
-    length = _describe_length(figures, start, end)
-    return f"{_subject_with_verb(run, figures.lane)} {length}{remark}{lasting}"
-
-
-def _subject_with_verb(run: Run, probe: str) -> str:
-    verb = "were" if probe in _PLURAL_PROBES else "was"
-    return f"{name_target(run, probe)} {verb}"
+    return f"{outage}{remark}{lasting}"
 
 
 def _describe_failed(figures: ProbeFigures) -> str:
-    return f"{figures.bad} of {several(figures.samples, 'request')} failed"
+    return phrases.describe_failed(figures.bad, figures.samples)
 
 
-def _describe_other_kind(run: Run, item: Requirement) -> str:
+def _describe_other_kind(item: Requirement) -> str:
     """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
     if item.kind in (OMISSION_KIND, quorum.LOSS_KIND, EXPECTATION):
         return item.measured
@@ -324,17 +337,13 @@ def _describe_other_kind(run: Run, item: Requirement) -> str:
     if controller_observations:
         return controller_observations[0].describe()
     values = item.found
-    sentence = _describe_values(run, item, values) if values else ""
+    sentence = _describe_values(item, values) if values else ""
     if sentence or item.ok:
         return sentence or item.text
     return f"expected: {item.text}; saw: {' '.join(item.measured.split())}"
 
 
-def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
-    if item.kind == "failures":
-        return _describe_failed_percentage(run, item, values)
-    if item.kind == "latency":
-        return _describe_latency(run, item, values)
+def _describe_values(item: Requirement, values: Mapping[str, Any]) -> str:
     if item.kind == "within":
         duration = format_seconds(values["measured"], values["limit"])
         return f'it took {duration} until "{values["what"]}" (allowed: {values["limit"]:g} s)'
@@ -354,23 +363,4 @@ def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> 
         probes = " and ".join(values["lanes"])
         together = f"{probes} were down together for {values['measured']:.2f} s"
         return f"{together} (allowed: one at a time)"
-    if item.kind == "awake":
-        return f"your machine {'; it '.join(values['sleeps'])}"
-    if item.kind == "answered":
-        return f"no request ever succeeded for: {', '.join(values['titles'])}"
     return ""
-
-
-def _describe_failed_percentage(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
-    target = name_target(run, item.rule.get("lane", ""))
-    period = describe_period(item)
-    lost = f"{target} lost {values['failed']:.0f} of {values['sent']:.0f} requests{period}"
-    return f"{lost}, which is {values['measured']:.1f} % (allowed: {item.rule['at_most']:g} %)"
-
-
-def _describe_latency(run: Run, item: Requirement, values: Mapping[str, Any]) -> str:
-    target = name_target(run, item.rule.get("lane", ""))
-    limit = f"{describe_period(item)} (allowed: {describe_allowed(item)})"
-    if values["measured"] is None:
-        return f"{values['failed']:.0f} of the requests to {target} got no good response{limit}"
-    return f"the p99 latency of {target} was {milliseconds(values['measured'])}{limit}"

@@ -3,22 +3,35 @@
 All lines are derived from the stored report.
 """
 
+from collections.abc import Collection
 from functools import partial
 from itertools import chain
+from typing import NamedTuple
 
 from kubedrill.cluster.firewall import blocked_targets
 from kubedrill.drill.judge import quorum
 from kubedrill.drill.judge.findings import controllers, failovers, flaws, lost_agents, omissions
-from kubedrill.drill.judge.limits import RECOVERY_TIME
-from kubedrill.drill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
+from kubedrill.drill.judge.limits import RECOVERY, RECOVERY_TIME
+from kubedrill.drill.judge.requirements import EXPECTATION
 from kubedrill.drill.judge.words import cell_sentences, notes
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.judge.words.requirement_sentences import describe_requirement, name_target
-from kubedrill.drill.results.run import ProbeFigures, Requirement, Run
+from kubedrill.drill.results.run import Failover, ProbeFigures, Requirement, Run
 
 # The built-in probes that behave like real clients. The others call one fixed server or node, even
 # if it is dead.
 _CLIENT_PROBES = ("pod-service", "address", "pod-dns", "api-write", "api-read", "pod-api")
+
+
+class _Line(NamedTuple):
+    """A line of the verdict, with the requirement or the failover that it is about."""
+
+    text: str
+    about: Requirement | Failover | None = None
+    label: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.label}: {self.text}" if self.label else self.text
 
 
 def headline(run: Run) -> str:
@@ -36,7 +49,7 @@ def name_verdict(run: Run) -> str:
 
 def describe_verdict(run: Run) -> str:
     """Return why a drill or a rehearsal has its verdict, in one line without the verdict's name."""
-    return _list_lines(run)[0] + _describe_substitutes(run)
+    return _list_lines(run)[0].text + _describe_substitutes(run)
 
 
 def _describe_substitutes(run: Run) -> str:
@@ -58,9 +71,13 @@ def _describe_substitutes(run: Run) -> str:
     return f" ({'; '.join(substitutes)})" if substitutes else ""
 
 
-def list_details(run: Run) -> list[str]:
-    """Return the lines below the verdict: other missed requirements, evidence and advice."""
-    return _list_lines(run)[1:]
+def list_details(run: Run, shown: Collection[Requirement | Failover] = ()) -> list[str]:
+    """Return the lines below the verdict: other missed requirements, evidence and advice.
+
+    Args:
+        shown: the requirements, and the failovers' causes, that the reader sees elsewhere.
+    """
+    return [str(line) for line in _list_lines(run)[1:] if line.about not in shown]
 
 
 def list_unmet(run: Run) -> list[Requirement]:
@@ -68,7 +85,7 @@ def list_unmet(run: Run) -> list[Requirement]:
     return sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
 
 
-def _list_lines(run: Run) -> list[str]:
+def _list_lines(run: Run) -> list[_Line]:
     """Return the verdict's sentence, followed by the lines of detail.
 
     If a run failed for a reason other than a limit on requests, the sentence begins with the worst
@@ -77,33 +94,35 @@ def _list_lines(run: Run) -> list[str]:
     first, *others = _list_reasons(run)
     search = run.recorded.search
     if search:
-        steps = [f"step {number}: {step}" for number, step in enumerate(search.found, 1)]
-        is_covered = run.verdict == "passed" or search.sentence.startswith(first)
-        return [search.sentence, *steps, *([] if is_covered else [first]), *others]
+        steps = [_Line(step, label=f"step {number}") for number, step in enumerate(search.found, 1)]
+        is_covered = run.verdict == "passed" or (run.verdict == "failed" and not search.lost)
+        return [_Line(search.sentence), *steps, *([] if is_covered else [first]), *others]
     if run.rehearsal.blocked:
-        return [blocked_targets.describe_names(run.rehearsal.blocked), first, *others]
+        return [_Line(blocked_targets.describe_names(run.rehearsal.blocked)), first, *others]
     if run.verdict != "failed" or run.is_rehearsal or any(item.proven for item in list_unmet(run)):
         return [first, *others]
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.
     missed_by_agents = lost_agents.find_missed(run)
-    if missed_by_agents:
-        root_cause = describe_requirement(run, missed_by_agents)
-        if first != root_cause:
-            further = [line for line in others if line != f"also: {root_cause}"]
-            others = [f"also: {first}", *further]
-            first = root_cause
+    if missed_by_agents and first.about is not missed_by_agents:
+        further = [line for line in others if line.about is not missed_by_agents]
+        others = [first._replace(label="also"), *further]
+        first = _tell(run, missed_by_agents)
     has_given_up = run.has_stopped_early and any(step.kind == "fail" for step in run.steps)
     is_stop_the_reason = not run.by_requirements or _is_expectation_first(run)
     if missed_by_agents or (has_given_up and is_stop_the_reason):
-        first = "; ".join(filter(None, [describe_worst_outage(run), first]))
+        first = _Line("; ".join(filter(None, [describe_worst_outage(run), first.text])))
     return [first, *others]
+
+
+def _tell(run: Run, item: Requirement, label: str = "") -> _Line:
+    return _Line(describe_requirement(run, item), item, label)
 
 
 def _is_expectation_first(run: Run) -> bool:
     return any(item.kind == EXPECTATION for item in list_unmet(run)[:1])
 
 
-def _list_reasons(run: Run) -> list[str]:
+def _list_reasons(run: Run) -> list[_Line]:
     """Return the reasons for the verdict, the most important first."""
     controller_requirements = chain.from_iterable(controllers.group_by_drill(run).values())
     controller_sentence = (
@@ -111,13 +130,12 @@ def _list_reasons(run: Run) -> list[str]:
     )
     # If a rehearsal sent no requests and only watched pods, its cells add nothing.
     if controller_sentence and all(cell.kind == "pods" for cell in run.rehearsal.cells):
-        return [controller_sentence]
+        return [_Line(controller_sentence)]
     if controller_sentence or run.rehearsal.by_cells:
-        return [
-            "; ".join(filter(None, [cell_sentences.describe_verdict(run), controller_sentence]))
-        ]
+        clauses = [cell_sentences.describe_verdict(run), controller_sentence]
+        return [_Line("; ".join(filter(None, clauses)))]
     if run.verdict == "passed":
-        return [_describe_pass(run)]
+        return [_Line(_describe_pass(run))]
     if not (run.by_requirements or run.has_stopped_early):
         controller_lines = _describe_later_controllers(run)
         if controller_lines:
@@ -128,73 +146,68 @@ def _list_reasons(run: Run) -> list[str]:
     return _describe_stored_reason(run, missed)
 
 
-def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
-    """Return the lines of the run's own reason, and a line for each unmet requirement."""
+def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[_Line]:
+    """Return the lines of the run's own reason, and a line for each other unmet requirement."""
     reason = run.bare_reason
-    # Skip AWAKE (the host slept) and ANSWERED (a probe never worked): `reason` includes them.
-    items = [item for item in missed if item.kind not in (AWAKE, ANSWERED)]
-    # Skip an `Unmet`, too, if a doubt repeats it.
-    items = [item for item in items if item.kind != EXPECTATION or item.measured not in reason]
-    # The same goes for an obstacle at which the drill has ended.
-    if run.has_stopped_early:
-        items = [item for item in items if not _is_in_reason(flaws.read_obstacle(item), reason)]
+    items = [item for item in missed if not _is_the_ending(run, item)]
     if has_unmet_precondition(run):
-        lines = [f"this precondition does not hold: {reason}"]
+        lines = [_Line(f"this precondition does not hold: {reason}")]
     else:
-        lines = reason.splitlines() or ["no reason was recorded"]
+        lines = list(map(_Line, reason.splitlines() or ["no reason was recorded"]))
     earlier = next((item for item in items if _is_obstacle(run, item)), None)
     if earlier:
         items.remove(earlier)
-        lines = [describe_requirement(run, earlier), f"also: {lines[0]}", *lines[1:]]
-    return [*lines, *(f"also: {describe_requirement(run, item)}" for item in items)]
+        lines = [_tell(run, earlier), lines[0]._replace(label="also"), *lines[1:]]
+    return [*lines, *(_tell(run, item, "also") for item in items)]
+
+
+def _is_the_ending(run: Run, item: Requirement) -> bool:
+    """Return whether a requirement stands for the error with which a drill has broken off."""
+    is_excused_wait = item.kind == EXPECTATION and bool(item.excuse) and item.undecided == run.cause
+    return run.has_stopped_early and (is_excused_wait or bool(item.found.get(flaws.ENDS_DRILL)))
 
 
 def has_unmet_precondition(run: Run) -> bool:
     return run.verdict == "inconclusive" and run.lacks_precondition
 
 
-def _is_in_reason(problem: str, reason: str) -> bool:
-    return bool(problem) and problem in reason
-
-
 def _is_obstacle(run: Run, item: Requirement) -> bool:
     """Return whether the drill itself met an obstacle, such as a failed task, before its end."""
-    has_run_flaw = any(other.kind in (AWAKE, ANSWERED) for other in run.requirements)
-    if run.verdict != "inconclusive" or run.is_rehearsal or has_run_flaw:
+    if run.verdict != "inconclusive" or run.is_rehearsal:
         return False
     return item.undecided == "other" and not item.is_on_probe
 
 
-def _describe_later_controllers(run: Run) -> list[str]:
+def _describe_later_controllers(run: Run) -> list[_Line]:
     """Return the lines for a rehearsal whose verdict came from a follow-up drill on controllers."""
     state = "not met" if run.verdict == "failed" else "undecided"
     lines = []
     for drill, items in run.rehearsal.later_controllers.items():
         lines += [
-            f"in {drill}, {describe_requirement(run, item)}"
+            _Line(f"in {drill}, {describe_requirement(run, item)}")
             for item in items
             if item.state == state
         ]
-    return lines[:1] + [f"also: {line}" for line in lines[1:]]
+    return lines[:1] + [line._replace(label="also") for line in lines[1:]]
 
 
-def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
+def _describe_missed(run: Run, missed: list[Requirement]) -> list[_Line]:
     """Return a line for each unmet requirement.
 
     All requirements on the same failover of the API endpoint share one line, followed by its
     causes.
     """
-    lines: list[str] = []
+    lines: list[_Line] = []
     described_failovers = []
     for item in missed:
         failover = failovers.find_limited_failover(run, item)
         if failover in described_failovers:
             continue
-        prefix = "also: " if lines else ""
-        lines += f"{prefix}{describe_requirement(run, item)}".splitlines()
+        sentence, *evidence = describe_requirement(run, item).splitlines() or [""]
+        lines += [_Line(sentence, item, "also" if lines else ""), *map(_Line, evidence)]
         if failover:
             described_failovers.append(failover)
-            lines += [f"cause: {cause}" for cause in failover.causes]
+            lines += [_Line(cause, failover, "cause") for cause in failover.causes]
     return lines
 
 
@@ -209,9 +222,8 @@ def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
         is_cause = run.has_stopped_early and not item.is_on_probe and not item.proven
         is_later = item.kind != quorum.LOSS_KIND
         return item.state != "not met", is_later, not item.proven, not is_cause, is_built_in_probe
-    is_run_flaw = item.kind in (AWAKE, ANSWERED)
     is_obstacle = _is_obstacle(run, item)
-    return item.state != "undecided", not is_run_flaw, not is_obstacle, is_built_in_probe
+    return item.state != "undecided", not is_obstacle, is_built_in_probe
 
 
 def _describe_pass(run: Run) -> str:
@@ -265,8 +277,10 @@ def _describe_user_services(run: Run, limits: list[Requirement]) -> list[str]:
 
 
 def _find_worst(run: Run, limits: list[Requirement]) -> Requirement:
+    # A RECOVERY has no figure to tell.
+    timed = [item for item in limits if item.kind != RECOVERY] or limits
     return max(
-        limits, key=lambda item: (words.find_outage_seconds(run, item), item.found.get("failed", 0))
+        timed, key=lambda item: (words.find_outage_seconds(run, item), item.found.get("failed", 0))
     )
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from kubedrill.drill.judge.windows import WindowIndex
-from kubedrill.drill.judge.words.requirement_sentences import name_nodes
+from kubedrill.drill.judge.words.requirement_sentences import name_fault_target, name_node
 from kubedrill.drill.report.explanation.words import WORDS
 from kubedrill.drill.results.observed import ClusterHistory, StateChange, StateSpan
 from kubedrill.drill.results.run import Run
@@ -41,7 +41,7 @@ def list_lasting(changes: Sequence[StateChange], until: float) -> list[StateChan
 
 def _list_acts(run: Run) -> Iterator[StateChange]:
     for fault in run.faults:
-        text = f"{fault.name} {name_nodes(run, fault.target)}"
+        text = f"{fault.name} {name_fault_target(run, fault)}"
         yield StateChange(fault.injected, "fault", "", detail=text)
         if fault.healed is not None:
             yield StateChange(fault.healed, "undo", "", detail=text)
@@ -74,7 +74,7 @@ def _list_warnings(run: Run) -> Iterator[StateChange]:
     for event in run.events:
         kind, _, name = event.subject.partition(" ")
         if event.is_warning and event.reason not in _NEEDLESS_WARNINGS:
-            node = name_nodes(run, name) if kind == "Node" else ""
+            node = name_node(run, name) if kind == "Node" else ""
             subject = f"{kind} {node or f'{event.namespace}/{name}'}"
             yield StateChange(
                 event.time, "warning", subject, node, f"{event.reason}: {event.message}"

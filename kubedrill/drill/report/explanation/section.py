@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.drill.judge.words.requirement_sentences import name_nodes
+from kubedrill.drill.judge.words.requirement_sentences import name_node
 from kubedrill.drill.report.explanation import logs
 from kubedrill.drill.report.explanation.incidents import Incident
 from kubedrill.drill.report.explanation.logs import LogMessage
@@ -38,7 +38,7 @@ class IncidentSection:
 def arrange(
     run: Run, incidents: Sequence[Incident], left_out: int, log: Sequence[LogLine]
 ) -> IncidentSection:
-    log = [replace(line, node=name_nodes(run, line.node)) for line in log]
+    log = [replace(line, node=name_node(run, line.node)) for line in log]
     views = []
     for incident in incidents:
         messages, more_messages = logs.select(log, incident.window)

@@ -15,7 +15,6 @@ from kubedrill.drill.judge.findings import (
     lost_settings,
     omissions,
 )
-from kubedrill.drill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.drill.judge.words import readings, sentences
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.report import formatting
@@ -24,17 +23,13 @@ from kubedrill.drill.report.summary import advice, before, limit_table, on_purpo
 from kubedrill.drill.report.summary.advice import CauseAndCure
 from kubedrill.drill.report.summary.model import EarlierRun, Grid, NextStep, RunSummary
 from kubedrill.drill.report.summary.stored import RunContext
-from kubedrill.drill.results.run import Requirement, Run
+from kubedrill.drill.results.run import Failover, Requirement, Run
 from kubedrill.system import formats
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
 READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
 _READ_THE_TIMELINE = NextStep("read in the report's timeline what happened before that")
 _MEET_THE_PRECONDITION = NextStep("run the drill on a cluster that meets this precondition")
-_STEPS_BY_RUN_FLAW = {
-    AWAKE: NextStep("keep your machine awake, and run the same command again"),
-    ANSWERED: NextStep("check the port and the path of that probe, and that its pods are ready"),
-}
 
 
 def summarize(run: Run, context: RunContext) -> RunSummary:
@@ -52,7 +47,8 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
             earlier = EarlierRun(previous.verdict, started, run.invocation.previous)
 
     sentence, diagnosis = _explain_verdict(run, context)
-    all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]
+    failover = _find_slow_failover(run)
+    all_causes = [*(failover.causes if failover else ()), *rehearsal_table.list_causes(run)]
     if diagnosis.cause and not all_causes:
         all_causes = [diagnosis.cause]
     all_causes = [*advice.blame_second_run(run), *all_causes]
@@ -63,7 +59,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
         verdict=run.verdict,
         word=sentences.name_verdict(run),
         sentence=sentence,
-        details=tuple(_list_details(run)),
+        details=tuple(_list_details(run, failover)),
         causes=tuple(all_causes),
         incidents=explanation.incidents,
         more_outages=explanation.left_out,
@@ -127,26 +123,21 @@ def _find_deciding_limit(run: Run) -> Requirement | None:
     return None
 
 
-def _list_failover_causes(run: Run) -> list[str]:
-    """Return the settings that explain the first failover that was too slow."""
-    if run.verdict != "failed":
-        return []
-    for requirement in sentences.list_unmet(run):
-        failover = failovers.find_limited_failover(run, requirement)
-        if failover:
-            return list(failover.causes)
-    return []
+def _find_slow_failover(run: Run) -> Failover | None:
+    """Return the first failover that was too slow."""
+    unmet = sentences.list_unmet(run) if run.verdict == "failed" else []
+    return next(filter(None, (failovers.find_limited_failover(run, item) for item in unmet)), None)
 
 
-def _list_details(run: Run) -> list[str]:
+def _list_details(run: Run, explained: Failover | None) -> list[str]:
     """Return the verdict's further lines, except those that the table or the causes repeat."""
-    repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
+    shown: list[Requirement | Failover] = [explained] if explained else []
     for requirement in run.requirements:
         # A limit on a probe has a row in the table of limits, unless it belongs to a failover.
         has_row = requirement.is_on_probe and not failovers.find_limited_failover(run, requirement)
         if has_row and requirement.state == "not met":
-            repeated.add(f"also: {words.describe_requirement(run, requirement)}")
-    return [line for line in sentences.list_details(run) if line not in repeated]
+            shown.append(requirement)
+    return sentences.list_details(run, shown)
 
 
 def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> list[NextStep]:
@@ -177,10 +168,6 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
 
 def _advise_on_doubt(run: Run) -> list[NextStep]:
     """Return the steps for an inconclusive run whose requirements name none."""
-    kinds = [item.kind for item in sentences.list_unmet(run)]
-    steps = [step for kind, step in _STEPS_BY_RUN_FLAW.items() if kind in kinds]
-    if steps:
-        return steps
     if sentences.has_unmet_precondition(run):
         return [_MEET_THE_PRECONDITION]
     if run.drill == "rehearse" and not run.lanes:  # its timeline is empty

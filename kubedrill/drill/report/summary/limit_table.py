@@ -7,13 +7,21 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from kubedrill.drill.judge.findings import controllers, failovers
-from kubedrill.drill.judge.limits import RECOVERY_TIME
+from kubedrill.drill.judge.limits import RECOVERY, RECOVERY_TIME
+from kubedrill.drill.judge.requirements import EXPECTATION
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.judge.words.limit_words import name_window
-from kubedrill.drill.report.summary import limit_rows, on_purpose
+from kubedrill.drill.report.summary import limit_rows, on_purpose, rehearsal_table
 from kubedrill.drill.report.summary.model import LimitGroup, LimitRow
-from kubedrill.drill.results.run import USER_PROBE_PREFIX, FaultSpan, ProbeFigures, Requirement, Run
+from kubedrill.drill.results.run import (
+    USER_PROBE_PREFIX,
+    Expectation,
+    FaultSpan,
+    ProbeFigures,
+    Requirement,
+    Run,
+)
 
 WHOLE_RUN = "the whole run"
 # Beyond this number of titles and rows, those of met limits without a failed request are dropped.
@@ -42,6 +50,9 @@ class _Period:
     start: float
 
 
+_ALL_THE_TIME = _Period(WHOLE_RUN, "", math.inf)
+
+
 @dataclass(frozen=True)
 class _Entry:
     """A row, and the period that it belongs to. `requirement` is None without a limit."""
@@ -64,6 +75,7 @@ def list_all_rows(run: Run) -> list[LimitRow]:
 def arrange(run: Run) -> tuple[list[LimitGroup], int]:
     """Return the table, and the number of met requirements that have no row in it.
 
+    Each unmet requirement has a row, here or in a table of its own: only passed rows are dropped.
     Missed limits come first, and then the user's own Services.
     """
     entries = [entry for entry in _list_entries(run) if not _is_shown_elsewhere(run, entry)]
@@ -71,6 +83,7 @@ def arrange(run: Run) -> tuple[list[LimitGroup], int]:
     if not run.recorded.is_users:
         entries = _shorten(run, entries)
     entries += _list_failed_probes(run, entries)
+    entries += _list_bare_ending(run, entries)
     shown = [entry.requirement for entry in entries]
     met = [item for item in run.requirements if item.ok and not _has_own_table(run, item)]
     return _group_by_period(entries), sum(item not in shown for item in met)
@@ -118,9 +131,21 @@ def _list_entries(run: Run) -> list[_Entry]:
 
 
 def _list_expected(run: Run) -> Iterator[_Entry]:
+    # The wait that has ended the drill has a row as a requirement.
+    endings = [item.found for item in run.requirements if item.kind == EXPECTATION]
+    judged = [Expectation(item["what"], item["limit"], None) for item in endings if "what" in item]
     for expectation in run.recorded.expectations:
-        row = limit_rows.build_expectation_row(run, expectation)
-        yield _Entry(_Period(WHOLE_RUN, "", math.inf), row)
+        if expectation not in judged:
+            yield _Entry(_ALL_THE_TIME, limit_rows.build_expectation_row(run, expectation))
+
+
+def _list_bare_ending(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
+    """Return an entry for the error with which a drill has failed, if no requirement tells it."""
+    has_missed = any(item.state == "not met" for item in run.requirements)
+    has_row = has_missed or any(entry.row.mark == "FAIL" for entry in entries)
+    if run.verdict != "failed" or not run.has_stopped_early or has_row:
+        return []
+    return [_Entry(_ALL_THE_TIME, limit_rows.build_ending_row("FAIL", run.ended))]
 
 
 def _list_failed_probes(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
@@ -135,14 +160,13 @@ def _list_failed_probes(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
         is_rehearsed = run.is_rehearsal and figures.lane.startswith((USER_PROBE_PREFIX, "pods-"))
         if figures.has_failed_requests and figures.lane not in shown_probes and not is_rehearsed:
             row = limit_rows.build_failed_probe_row(run, figures)
-            failed.append(_Entry(_Period(WHOLE_RUN, "", math.inf), row))
+            failed.append(_Entry(_ALL_THE_TIME, row))
     return failed
 
 
 def _list_judged(run: Run) -> Iterator[_Entry]:
     for requirement in run.requirements:
-        # This is a cell of a rehearsal, which has its own table.
-        if "event" in requirement.rule:
+        if _is_in_cell(run, requirement):
             continue
         row = limit_rows.build_requirement_row(run, requirement)
         if row:
@@ -192,18 +216,24 @@ def _has_no_limit(run: Run, figures: ProbeFigures) -> bool:
 def _find_period(run: Run, requirement: Requirement, probe: str) -> _Period:
     """Return the period to which a requirement applies, named after its faults if it has any."""
     if not probe:
-        return _Period(WHOLE_RUN, "", math.inf)
+        return _ALL_THE_TIME
     between = requirement.rule.get("between")
     if not between:
         return _describe_sampled_time(run, probe)
     start, end = between
     faults = on_purpose.number_faults(run)
     numbers = [number for number, fault in faults.items() if start <= fault.injected < end]
+    if requirement.kind == RECOVERY:  # its period begins at the NotReady, while the fault lasts
+        numbers = [number for number, fault in faults.items() if _is_in_place(fault, start)]
     if numbers:
         return _describe_faults(run, numbers)
     name = requirement.rule.get("when") or "a part of the run"
     label = "in a part of the run" if name == name_window(start, end) else name
     return _Period(name, label, start)
+
+
+def _is_in_place(fault: FaultSpan, time: float) -> bool:
+    return fault.injected <= time and (fault.healed is None or time < fault.healed)
 
 
 def _describe_sampled_time(run: Run, probe: str) -> _Period:
@@ -212,7 +242,7 @@ def _describe_sampled_time(run: Run, probe: str) -> _Period:
     faults = on_purpose.number_faults(run)
     numbers = [number for number, fault in faults.items() if fault.injected < until]
     if not numbers:
-        return _Period(WHOLE_RUN, "", math.inf)
+        return _ALL_THE_TIME
     period = _describe_faults(run, numbers)
     return replace(period, title=f"through all of {period.title}") if len(numbers) > 1 else period
 
@@ -240,18 +270,22 @@ def _describe_same_faults(run: Run, faults: Sequence[FaultSpan]) -> str:
     name = faults[0].name
     all_targets = []
     for fault in faults:
-        all_targets += words.name_nodes(run, fault.target).split(", ")
+        all_targets += words.list_fault_targets(run, fault)
     targets = list(dict.fromkeys(all_targets))
     if len(targets) <= _MAX_NAMED_TARGETS:
         return f"{name} {' and '.join(targets)}".strip()
     return f"{name} [{len(targets)} nodes]"
 
 
+def _is_in_cell(run: Run, requirement: Requirement) -> bool:
+    """Return whether a requirement belongs to a cell, and so needs no row beside the cells."""
+    return "event" in requirement.rule and (requirement.ok or rehearsal_table.has_cells(run))
+
+
 def _has_own_table(run: Run, requirement: Requirement) -> bool:
-    belongs_to_cell = "event" in requirement.rule
     return bool(
-        belongs_to_cell
-        or controllers.read_observations([requirement])
+        _is_in_cell(run, requirement)
+        or controllers.is_in_table(run, requirement)
         or failovers.find_limited_failover(run, requirement)
     )
 
@@ -264,9 +298,9 @@ def _repeats_another(entry: _Entry, entries: Sequence[_Entry]) -> bool:
     """Return whether another row describes the same outage, and should be shown instead.
 
     If a probe has rows for both its outage and its recovery, the worse result is kept, or else the
-    recovery. Rows of the user's Services are always kept.
+    recovery. Rows of the user's Services, and of unmet requirements, are always kept.
     """
-    if entry.row.is_user_service or entry.kind not in _OUTAGE_KINDS:
+    if entry.row.is_user_service or entry.row.mark != "PASS" or entry.kind not in _OUTAGE_KINDS:
         return False
     for other in entries:
         is_same_probe = (other.period, other.row.probe) == (entry.period, entry.row.probe)

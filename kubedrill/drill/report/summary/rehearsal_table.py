@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
-from kubedrill.drill.judge.words import cell_sentences
+from kubedrill.drill.judge.words import cell_sentences, phrases
 from kubedrill.drill.report import cells
 from kubedrill.drill.report.summary.model import Grid
 from kubedrill.drill.results.run import Cell, Run
@@ -23,10 +23,15 @@ _HOW_TO_TEST_REQUESTS = (
 
 def list_grids(run: Run) -> list[Grid]:
     """Return the table of a rehearsal, and the one with the fixes; nothing for a drill."""
-    grids = [_build_grid(run.rehearsal.cells, "")] if _list_relevant_cells(run) else []
+    grids = [_build_grid(run.rehearsal.cells, "")] if has_cells(run) else []
     if run.rehearsal.with_fixes:
         grids.append(_build_grid(run.rehearsal.with_fixes, cells.describe_fix_effect(run)))
     return grids
+
+
+def has_cells(run: Run) -> bool:
+    """Return whether the summary shows the table of a rehearsal."""
+    return bool(_list_relevant_cells(run))
 
 
 def list_causes(run: Run) -> list[str]:
@@ -105,7 +110,7 @@ def _describe_allowed(event_cells: Sequence[Cell]) -> str:
         # A missed limit would count as the main one. Clear `missed`, so that all rows agree.
         kind = cell_sentences.find_main_limit(replace(cell, missed=()))
         if kind:
-            limits.add(cell_sentences.describe_briefly(kind, cell.limits[kind]))
+            limits.add(phrases.describe_allowed(kind, cell.limits[kind]))
     if not limits:
         return "no limit" if any(cell.requests for cell in event_cells) else ""
     return limits.pop() if len(limits) == 1 else "varies"

@@ -157,7 +157,9 @@ def _record(
         is_undone = not journal.has(entry)
         healed_at = ended_at if is_undone else None
         fault_effects.record_hits(fault, lab.cluster, lab.internal.services.watched)
-        lab.internal.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
+        nodes = fault_effects.list_target_nodes(fault, lab.cluster)
+        span = FaultSpan(fault.name, fault.subject, role, start, healed_at, nodes)
+        lab.internal.spans.append(span)
         if is_undone:
             undone_names.append(fault.name)
     return undone_names

@@ -9,9 +9,11 @@ from types import UnionType
 
 from kubedrill.cluster.kube import ebpf
 from kubedrill.cluster.operate.cluster import Cluster
+from kubedrill.drill.faults.control_plane.addons import ManageAddOns
+from kubedrill.drill.faults.control_plane.etcd import LoseQuorum, RestoreSnapshot
 from kubedrill.drill.faults.delay import SlowNetwork, SlowService
 from kubedrill.drill.faults.errors import FaultRefused
-from kubedrill.drill.faults.model import Fault, NotUndone, OnNode, OnNodes
+from kubedrill.drill.faults.model import Fault, NotUndone, OnNode, OnNodes, join_names
 from kubedrill.drill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.drill.faults.node.nodes import (
     KillNode,
@@ -59,6 +61,24 @@ def list_drained_nodes(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
     """Return the nodes from which faults evict all pods."""
     drains = [fault for fault in faults if isinstance(fault, Drain) and not fault.only]
     return _list_nodes(drains, Drain, cluster)
+
+
+def list_target_nodes(fault: Fault, cluster: Cluster) -> tuple[str, ...]:
+    """Return the host names of the nodes that a fault's `subject` names, in the same order."""
+    match fault := _unwrap(fault):
+        case OnNode() | OnNodes() | PowerOff():
+            names = list_affected_nodes(fault)
+        case RestoreSnapshot():
+            names = list(map(join_names, (fault.survivor, *fault.lost)))
+        case LoseQuorum():
+            names = list(map(join_names, fault.lost))
+        case ManageAddOns():
+            names = list(map(join_names, fault.control_planes))
+        case _:
+            names = []
+    prefix = f"{cluster.spec.name}-"
+    host_names = {node.name.removeprefix(prefix): node.name for node in cluster.nodes}
+    return tuple(host_names.get(name, name) for name in names)
 
 
 def are_planned(faults: Iterable[Fault]) -> bool:

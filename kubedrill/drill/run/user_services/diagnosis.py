@@ -8,8 +8,10 @@ from kubedrill.cluster.kube.diagnosis import unreachable
 from kubedrill.cluster.kube.diagnosis.unreachable import Client
 from kubedrill.cluster.kube.namespaces import PROBE_APP_NAME
 from kubedrill.cluster.kube.objects import Object
+from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.outages import REFUSED
 from kubedrill.drill.probes import manifest
+from kubedrill.drill.results.run import Sample
 
 # The probe pods as a network client: their namespace and labels, for matching NetworkPolicies.
 PROBE_PODS = Client(manifest.NAMESPACE, {"app": PROBE_APP_NAME})
@@ -53,21 +55,22 @@ class Diagnoser:
         # cause.
         self._unreadable_objects: list[str] = []
 
-    def diagnose_service(self, service: Object | None, port: int, request_error: str) -> Diagnosis:
+    def diagnose_service(self, service: Object | None, port: int, newest: Sample) -> Diagnosis:
         """Return why requests to a Service fail.
 
         Args:
             service: None if the user may not read it.
             port: a port of the Service.
-            request_error: the error message of the newest request.
+            newest: the newest request, which has failed.
         """
         # The Service did respond, but with an HTTP status that does not count as good.
-        if request_error.startswith("returned "):
-            status = request_error.removeprefix("returned ")
+        status = failures.kind_of(newest)
+        if status.isdigit():
             return Diagnosis(
                 f"it responds with {status}; name another path, or accept that: "
                 f"--good 200-299,{status}"
             )
+        request_error = newest.detail
         self._unreadable_objects = [] if service else ["the Service"]
         diagnosis = self._diagnose_endpoints(service, port, request_error) if service else None
         if diagnosis:

@@ -367,33 +367,33 @@ class Services:
     def _diagnose(self, probe: str, newest: Sample) -> Diagnosis:
         """Return why a probe that runs in a pod has never succeeded. Note the reason once."""
         if probe not in self._diagnoses:
-            name, diagnosis = self._find_cause(probe, newest.detail)
+            name, diagnosis = self._find_cause(probe, newest)
             self._lab.note(
                 f"{name} gave the probe pods no good response ({newest.detail}): {diagnosis.reason}"
             )
             self._diagnoses[probe] = diagnosis
         return self._diagnoses[probe]
 
-    def _find_cause(self, probe: str, detail: str) -> tuple[str, Diagnosis]:
-        """Return the name of a probe's target, and why requests fail with the error `detail`."""
+    def _find_cause(self, probe: str, newest: Sample) -> tuple[str, Diagnosis]:
+        """Return the name of a probe's target, and why its requests fail as the newest did."""
         lab = self._lab
         diagnoser = Diagnoser(lab.api, self._name_context())
         for service in lab.monitor.own_services:
             if service.probe_name == probe:
                 service_object = self.watched.get_service_object(probe)
                 port = own_service.choose_port(service, service_object)
-                return service.name, diagnoser.diagnose_service(service_object, port, detail)
+                return service.name, diagnoser.diagnose_service(service_object, port, newest)
         # The built-in probes of the pod: `pod-service` calls `hello`, and the other one queries
         # DNS.
         if probe == "pod-service":
-            return f"{lab.namespace}/hello", self._diagnose_hello(diagnoser, detail)
+            return f"{lab.namespace}/hello", self._diagnose_hello(diagnoser, newest)
         reason = diagnoser.explain_egress() or "the cluster's domain may not be cluster.local"
         return "DNS", Diagnosis(reason)
 
-    def _diagnose_hello(self, diagnoser: Diagnoser, detail: str) -> Diagnosis:
+    def _diagnose_hello(self, diagnoser: Diagnoser, newest: Sample) -> Diagnosis:
         try:
             hello = self._read_service(self._lab.namespace, "hello")
-            diagnosis = diagnoser.diagnose_service(hello, _HELLO_PORT, detail)
+            diagnosis = diagnoser.diagnose_service(hello, _HELLO_PORT, newest)
         except KubedrillError as error:
             return Diagnosis(error.what)
         # A Service that is down fails the run, but a problem of `hello` says nothing about the

@@ -89,7 +89,8 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
         problem = _await_health(lab, step)
     if problem:
         reason = f"the preparation {name} failed, so the runbook did not run: {problem.problem}"
-        missed = flaws.leave_undecided("the preparation succeeds", Flaw(reason, problem.cure))
+        obstacle = Flaw(reason, problem.cure)
+        missed = flaws.leave_undecided("the preparation succeeds", obstacle, ends_drill=True)
         lab.internal.add_requirement(
             replace(missed, found={**missed.found, flaws.SIDE: "preparation"})
         )

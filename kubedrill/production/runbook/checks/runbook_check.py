@@ -150,7 +150,9 @@ class RunbookCheck:
         # Even a correct restore loses the quorum and some writes, so this drill would fail it.
         if Work.RESTORE in unchecked:
             problem = f"the runbook {Work.RESTORE.value}, which this drill cannot judge"
-            session.add_undecided("the drill fits the runbook", problem, Work.RESTORE.advice)
+            obstacle = flaws.Flaw(problem, Work.RESTORE.advice)
+            unfit = flaws.leave_undecided("the drill fits the runbook", obstacle, ends_drill=True)
+            self._lab.internal.add_requirement(unfit)
             raise Inconclusive(f"{problem}; {Work.RESTORE.advice}")
         session.flag_unchecked_work(unchecked)
         if self._upgrade:

@@ -435,7 +435,7 @@ class RunbookSession:
             for name, (start, end) in history.list_outages():
                 has_ended = end < math.inf
                 lab.internal.spans.append(
-                    FaultSpan(name, node, "", start, end if has_ended else None)
+                    FaultSpan(name, node, "", start, end if has_ended else None, (node,))
                 )
         lab.internal.spans.sort(key=lambda span: span.injected)
         self.records.read_blocked(has_jump_host=not self._is_ended)

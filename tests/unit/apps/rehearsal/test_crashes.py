@@ -31,7 +31,8 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
         (crashes.CRASH_EXPLANATION,),
     )
     assert (
-        judged.allowed == "no outage over 5 s, and recovery within 5 s after the node is NotReady"
+        judged.allowed == "no outage longer than 5 s, "
+        "and requests succeed again within 5 s after the node is NotReady"
     )
     harm = "shop/cart lost 15 of 400 requests during node-failure"
     lasting = "requests kept failing until 7.7 s after the fault"
@@ -44,9 +45,9 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
 @pytest.mark.parametrize(
     ("failed", "line", "harm"),
     [
-        (range(120, 150, 4), "PASS back in 4.9 s", "kept failing for 4.9 s during node-failure ("),
+        (range(120, 150, 4), "PASS back in 4.9 s", "recovered in 4.9 s during node-failure ("),
         (range(120, 180, 4), "FAIL back in 7.7 s", "kept failing for 7.7 s during node-failure ("),
-        (range(120, 300, 4), "FAIL no recovery", "and did not recover (allowed: recovery in 6 s)"),
+        (range(120, 300, 4), "FAIL no recovery", "and did not recover (allowed: 6 s)"),
     ],
 )
 def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str, harm: str) -> None:
@@ -130,7 +131,7 @@ def test_no_recovery_is_named_as_the_reason() -> None:
     )
     missed = run.requirements[1]
     assert missed.text.endswith("within 5 s after the node is NotReady (while it happens)")
-    assert (missed.measured, missed.rule["between"]) == ("requests went on failing", [18, 30])
+    assert (missed.kind, missed.rule["between"]) == ("recovery", [18, 30])
 
 
 def test_slow_nodes_get_more_time_to_recover() -> None:

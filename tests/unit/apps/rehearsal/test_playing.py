@@ -70,7 +70,7 @@ class TestEvents:
         assert crash.eviction.default_delays == {"shop/web": 340}
         assert "would be down for about 6 minutes" in notes_of(result, "shop/web")[-1]
         failures = [step for step in result.run.steps if step.kind == "fail"]
-        assert failures[0].text.startswith("NOT MET: own-shop-web-80: never down (drain)")
+        assert failures[0].text.startswith("NOT MET: own-shop-web-80: no failed request (drain)")
 
     def test_parts_follow_each_other_without_a_gap(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*WEB, event=("drain",))

@@ -224,7 +224,7 @@ class TestInACluster:
     def test_a_limit_for_a_service_holds_for_its_routes(self, cluster: ScriptedCluster) -> None:
         run = cluster.rehearse(*WEB, ingress("/"), event=("rollout",), within=("shop/web 7s",)).run
         assert [(cell.state, cell.allowed) for cell in run.rehearsal.cells] == 2 * [
-            ("ok", "no outage over 7 s")
+            ("ok", "no outage longer than 7 s")
         ]
 
     def test_without_traefik_the_services_are_still_measured(

@@ -281,7 +281,7 @@ class TestNeeds:
         cluster.operator = lambda item: application("db", 2) if item["kind"] == "Db" else []
         run = rehearse(cluster, DB, needs=needs, name="lab", within=("shop/db 7s",))
         assert [(cell.service, cell.allowed) for cell in run.rehearsal.cells] == [
-            ("shop/db", "no outage over 7 s")
+            ("shop/db", "no outage longer than 7 s")
         ]
         assert cluster.did == ["rollout restart --namespace=shop deployment/db"]
         assert cluster.removed.index("Db db") < cluster.removed.index("Deployment operator")

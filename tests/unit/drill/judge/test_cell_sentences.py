@@ -7,7 +7,7 @@ import pytest
 
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.drill.judge.words import cell_sentences
+from kubedrill.drill.judge.words import cell_sentences, phrases
 from kubedrill.drill.judge.words.cell_sentences import CHECK, CONTAINERS, CONTROLLER, VERIFY_ROW
 from kubedrill.drill.results.run import Cell, RehearsalRecord, Run, Verdict
 
@@ -36,7 +36,7 @@ def say(verdict: Verdict, *cells: Cell) -> str:
         ({"state": "no limit"}, f"{WAS_DOWN} (no limit was set)"),
         (
             {"limits": {RECOVERY_TIME: 30}, "recovery": 20},
-            "shop/web kept failing for 20.0 s during drain (allowed: recovery in 30 s)",
+            "shop/web recovered in 20.0 s during drain (allowed: 30 s)",
         ),
     ],
 )
@@ -49,14 +49,17 @@ def test_a_pass_tells_the_harm_and_its_limit(changes: dict[str, Any], sentence: 
     [
         ({"limits": {}}, WAS_DOWN),
         ({"downtime": 0.5, "limits": {DOWNTIME: 0}}, f"{LOST} (allowed: none)"),
-        ({"missed": (FAILURES,), "limits": {FAILURES: 1}}, f"{LOST} (allowed: 1 %)"),
+        (
+            {"missed": (FAILURES,), "limits": {FAILURES: 1}},
+            f"{LOST}, which is 20.0 % (allowed: 1 %)",
+        ),
         (
             {"missed": (LATENCY,), "limits": {LATENCY: 0.5}, "p99": 2.0},
-            "the p99 latency of shop/web was 2000 ms during drain (allowed: p99 of 500 ms)",
+            "the p99 latency of shop/web was 2,000 ms during drain (allowed: 500 ms)",
         ),
         (
             {"missed": (LATENCY,), "limits": {LATENCY: 0.5}},
-            "the p99 latency of shop/web was unknown during drain (allowed: p99 of 500 ms)",
+            "20 of the requests to shop/web got no good response during drain (allowed: 500 ms)",
         ),
         ({"missed": (CONTAINERS,)}, "a container of shop/web crashed during drain"),
         (
@@ -163,4 +166,4 @@ def test_each_unplayed_event_is_named_once() -> None:
     ],
 )
 def test_a_limit_has_its_unit(kind: str, limit: float, words: str) -> None:
-    assert cell_sentences.describe_briefly(kind, limit) == words
+    assert phrases.describe_allowed(kind, limit) == words

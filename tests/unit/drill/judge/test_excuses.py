@@ -159,11 +159,11 @@ def test_one_request_is_enough_for_a_probe_that_waits_for_results() -> None:
     [
         (DOWNTIME, 5, (4, 3, 5), "met", "longest outage 4.00 s, at most 5.00 s"),
         (DOWNTIME, 0, (4, 1, 1), "not met", "longest outage 4.00 s"),
-        (LATENCY, 1, (0.09, 0.09, 0.09), "met", "p99 90.0 ms of 60 requests"),
-        (LATENCY, 1, (2, 2, 2), "not met", "p99 2,000 ms of 60 requests"),
-        (RECOVERY, 5, (0, 0, 0), "met", "requests succeeded again"),
-        (RECOVERY, NO_RECOVERY_NEEDED, (1, 1, 1), "met", "requests went on failing"),
-        (RECOVERY_TIME, 5, (4, 4, 4), "met", "recovery after 4.00 s; 9 of 60 requests failed"),
+        (LATENCY, 1, (0.09, 0.09, 0.09), "met", "p99 latency 90.0 ms"),
+        (LATENCY, 1, (2, 2, 2), "not met", "p99 latency 2,000 ms"),
+        (RECOVERY, 5, (0, 0, 0), "met", "recovery after NotReady in time"),
+        (RECOVERY, NO_RECOVERY_NEEDED, (1, 1, 1), "met", "recovery after NotReady not in time"),
+        (RECOVERY_TIME, 5, (4, 4, 4), "met", "time to recover 4.00 s"),
     ],
 )
 def test_a_stored_result_has_the_figure_and_the_bound_that_decides(
@@ -173,12 +173,13 @@ def test_a_stored_result_has_the_figure_and_the_bound_that_decides(
         RequestLimit(kind, at_most), Measurement(*figure), 60, 9, explanation="why"
     )
     item = limit_words.as_requirement(result, WEB, "", {})
-    assert (item.state, item.measured, item.found["explanation"]) == (state, measured, "why")
-    assert item.rule["at_most"] == (0 if kind == RECOVERY else at_most)
+    assert item.measured == f"{measured}; 9 of 60 requests failed"
+    assert (item.state, item.found["explanation"]) == (state, "why")
+    assert item.rule["at_most"] == at_most
 
 
 def test_a_limit_between_the_bounds_is_reported_with_both() -> None:
     result = LimitResult(RequestLimit(RECOVERY_TIME, 5), Measurement(6, 5, 7), 60, 9, Doubt.CLOSE)
     item = limit_words.as_requirement(result, WEB, "", {})
-    assert item.measured == "recovery after 6.00 s; 9 of 60 requests failed"
+    assert item.measured == "time to recover 6.00 s; 9 of 60 requests failed"
     assert item.excuse == "the recovery may have lasted from 5.00 to 7.00 s"

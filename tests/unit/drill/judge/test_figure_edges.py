@@ -157,7 +157,7 @@ def test_a_missed_limit_names_the_fault_that_hit_every_pod() -> None:
     samples = send(range(10, 30))
     figures = outages.compute_figures(WEB, samples, [(10, 30)], 60)
     sampling = replace(MINUTE, explained=explained)
-    item = requirements.judge_requests(RequestLimit(DOWNTIME, 5), figures, samples, sampling)
+    item = requirements.judge_requests(RequestLimit(DOWNTIME, 5), samples, sampling)
     assert item.text == "web: no outage longer than 5 s"
     assert item.measured.endswith("; 20 of 60 requests failed; the fault hit every pod")
     counted = requirements.as_no_failure(item, WEB.title, figures)

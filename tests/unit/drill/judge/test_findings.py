@@ -87,7 +87,8 @@ def test_an_obstacle_is_distinguished_from_the_step_to_a_decision() -> None:
 
 def test_an_obstacle_at_which_the_drill_ended_is_not_repeated() -> None:
     reason = NO_BACKUP.problem
-    run = replace(with_requirements(OBSTACLE), verdict="inconclusive", by_requirements=False)
+    obstacle = flaws.leave_undecided("the restore works", NO_BACKUP, ends_drill=True)
+    run = replace(with_requirements(obstacle), verdict="inconclusive", by_requirements=False)
     run = replace(run, bare_reason=reason, ended=reason)
     assert (sentences.describe_verdict(run), sentences.list_details(run)) == (reason, [])
 

@@ -216,8 +216,6 @@ def test_a_probe_without_a_limit_still_counts_its_requests() -> None:
             {"lanes": ["cp-1", "cp-2"], "measured": 1.5},
             "cp-1 and cp-2 were down together for 1.50 s (allowed: one at a time)",
         ),
-        ("awake", {"sleeps": ["slept 5 s", "slept 9 s"]}, "your machine slept 5 s; it slept 9 s"),
-        ("answered", {"titles": ["DNS", "watch"]}, "no request ever succeeded for: DNS, watch"),
         ("unknown", {"lost": 1}, "expected: all is well; saw: it is not"),
     ],
 )
@@ -230,7 +228,7 @@ def test_a_missed_requirement_is_reported_from_its_values(
 
 def test_a_latency_without_a_figure_counts_the_failed_requests() -> None:
     item = replace(on_web("latency", 0.5), found={"measured": None, "failed": 7})
-    sentence = "7 of the requests to shop/web got no good response (allowed: p99 of 500 ms)"
+    sentence = "7 of the requests to shop/web got no good response (allowed: 500 ms)"
     assert say(item) == sentence
 
 

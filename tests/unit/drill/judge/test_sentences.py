@@ -99,7 +99,7 @@ def run_of(
         (
             requests(slow=range(50)),
             require(WEB, RequestLimit(LATENCY, 0.2), requests(slow=range(50))),
-            "FAILED: the p99 latency of default/web was 500 ms (allowed: p99 of 200 ms)",
+            "FAILED: the p99 latency of default/web was 500 ms (allowed: 200 ms)",
         ),
         (
             DOWN,
@@ -115,11 +115,6 @@ def run_of(
             DOWN,
             Requirement("the disk is full", "9 KiB\nleft", False),
             "FAILED: expected: the disk is full; saw: 9 KiB left",
-        ),
-        (
-            DOWN,
-            requirements.awake([(40, 12)]),
-            "INCONCLUSIVE: your machine slept for 12.0 s, until 40 s after the start",
         ),
         (
             DOWN,

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from kubedrill.drill.judge import quorum
-from kubedrill.drill.judge.requirements import AWAKE, EXPECTATION
+from kubedrill.drill.judge.requirements import EXPECTATION
 from kubedrill.drill.judge.words import notes, sentences
 from kubedrill.drill.results.run import Gap, ProbeFigures, Recovery, Requirement, Run
 
@@ -46,12 +46,8 @@ def test_in_a_drill_that_ran_to_its_end_the_users_service_comes_first() -> None:
     assert sentences.list_unmet(run)[0].is_on_probe
 
 
-@pytest.mark.parametrize(
-    "first",
-    [replace(MISSED, undecided="other"), replace(UNDECIDED, rule={"kind": AWAKE})],
-    ids=["an obstacle", "the host slept"],
-)
-def test_a_doubt_about_the_whole_run_precedes_one_about_a_probe(first: Requirement) -> None:
+def test_an_obstacle_precedes_a_doubt_about_a_probe() -> None:
+    first = replace(MISSED, undecided="other")
     on_probe = replace(limit("own-web", ok=False), undecided="other")
     ordered = [first, on_probe, UNDECIDED, MISSED]
     run = replace(PASSED, verdict="inconclusive", requirements=tuple(ordered[::-1]))
@@ -59,10 +55,13 @@ def test_a_doubt_about_the_whole_run_precedes_one_about_a_probe(first: Requireme
 
 
 def test_an_expectation_that_the_reason_tells_is_not_repeated() -> None:
-    reported, other = (Requirement("", text, False, {"kind": EXPECTATION}) for text in ("A", "B"))
-    run = replace(PASSED, verdict="failed", bare_reason="A", by_requirements=False)
-    run = replace(run, requirements=(reported, other, replace(MISSED, measured="A")))
-    assert sentences.list_details(run) == ["also: B", "also: expected: the pod runs; saw: A"]
+    excused = Requirement("", "A", False, {"kind": EXPECTATION}, "busy", "no core was free")
+    run = replace(PASSED, verdict="inconclusive", cause="busy", by_requirements=False)
+    run = replace(run, bare_reason="in other words", ended="in other words")
+    run = replace(run, requirements=(excused, MISSED))
+    assert sentences.list_details(run) == ["also: expected: the pod runs; saw: it waits"]
+    after_failed_undo = replace(run, cause="other")
+    assert sentences.list_details(after_failed_undo)[0] == "also: A, but no core was free"
 
 
 def test_an_obstacle_precedes_the_reason_that_follows_from_it() -> None:

@@ -38,7 +38,7 @@ FULL = replace(
     BARE,
     phases=(Phase("fault", 1, 2),),
     steps=(Step(1, "fault", "killed"),),
-    faults=(FaultSpan("kill", "worker-1", "runs the pod", 1, 2),),
+    faults=(FaultSpan("kill", "worker-1", "runs the pod", 1, 2, ("lab-worker-1",)),),
     events=(ClusterEvent(1, "worker-1", "NotReady", "gone"),),
     lanes=(ProbeInfo("api", "API", 0.1, "read", "new"),),
     figures=(ProbeFigures("api", 9, 1, 0, 2, 2, ((1, 3),)),),
@@ -63,7 +63,9 @@ FULL = replace(
         (Expectation("it is back", 10, 2.5),),
         is_users=True,
         cuts=CutRecord("Drain", "worker-1", ("Uncordon",), ("Drain@worker-1",)),
-        search=SearchRecord("db never came back", 7, 300, 12, 1, ("kill a worker",), "run it"),
+        search=SearchRecord(
+            "db never came back", 7, 300, 12, 1, ("kill a worker",), "run it", "db"
+        ),
     ),
     endpoint=EndpointRecord(
         "kube-vip", (AddressHolder("worker-1", 0, 1),), (Failover("Kill", "then", (1.5,)),)
@@ -160,3 +162,55 @@ def test_an_older_run_tells_a_precondition_by_its_event_log(
     content["steps"][0]["text"] = line
     (tmp_path / run_files.FILE).write_text(json.dumps(content))
     assert run_files.load(tmp_path).lacks_precondition == is_precondition
+
+
+def load_older(directory: Path, **keys: object) -> Run:
+    content = json.loads(run_files.render(FULL)) | {"cluster": {"name": "lab"}} | keys
+    (directory / run_files.FILE).write_text(json.dumps(content))
+    return run_files.load(directory)
+
+
+@pytest.mark.parametrize(
+    ("target", "nodes"),
+    [
+        ("worker-1, lab-etcd-2", ("lab-worker-1", "lab-etcd-2")),
+        ("lab-load-balancer", ("lab-load-balancer",)),
+        ("node-a, node-b", ("node-a", "node-b")),
+        ("shop/worker-1", ()),
+    ],
+)
+def test_an_older_fault_gets_its_nodes(tmp_path: Path, target: str, nodes: tuple[str, ...]) -> None:
+    fault = {"name": "kill", "target": target, "role": "", "injected": 1, "healed": 2}
+    assert load_older(tmp_path, faults=[fault]).faults[0].nodes == nodes
+
+
+@pytest.mark.parametrize(
+    ("sentence", "lost"),
+    [("db never came back, after 2 steps", "db"), ("db was down for 5.0 s, after 2 steps", "")],
+)
+def test_an_older_search_tells_what_was_lost(tmp_path: Path, sentence: str, lost: str) -> None:
+    assert load_older(tmp_path, search={"sentence": sentence}).recorded.search.lost == lost
+
+
+@pytest.mark.parametrize(
+    ("text", "kind", "at_most"),
+    [
+        ("web: recovery within 5 s after the node is NotReady (node-failure)", "recovery", 5),
+        ("web: it need not recover, as in the baseline", "recovery", 1e9),
+        ("web: at most 0 % of requests fail", "failures", 0),
+    ],
+)
+def test_an_older_recovery_gets_its_own_kind(
+    tmp_path: Path, text: str, kind: str, at_most: float
+) -> None:
+    stored = {"text": text, "measured": "", "ok": True, "rule": {"kind": "failures", "at_most": 0}}
+    (item,) = load_older(tmp_path, requirements=[stored]).requirements
+    assert item.rule == {"kind": kind, "at_most": at_most}
+
+
+@pytest.mark.parametrize("problem", [FULL.ended, "another"])
+def test_an_older_obstacle_tells_whether_it_ended_the_drill(tmp_path: Path, problem: str) -> None:
+    found = {"problems": [problem], "next": "fix it"}
+    stored = {"text": "", "measured": "", "ok": False, "rule": {}, "found": found}
+    (item,) = load_older(tmp_path, requirements=[stored]).requirements
+    assert item.found["ends_drill"] == (problem == FULL.ended)

@@ -144,32 +144,28 @@ def test_a_gap(samples: list[Sample], at_most: float, expected: tuple[str, str, 
     assert requirement.measured.endswith(failed) == bool(figures.failed)
 
 
-def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
+def test_a_limit_for_a_part_of_the_run_names_it() -> None:
     one = gap(asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
     assert (one.text, one.ok) == ("API: no outage longer than 3 s (while one is down)", True)
-    assert one.measured == (
-        "longest outage 1.00 s, at most 1.10 s; "
-        "10 requests failed then, 160 of 300 in the whole run; "
-        "another part of the run has an outage of 15.00 s"
-    )
+    assert one.measured == "longest outage 1.00 s, at most 1.10 s; 10 requests failed then"
 
 
 def test_no_failure() -> None:
     assert judged(no_failure(asked(late=[(12, 13.3)]))) == (
         "met",
-        "0 of 288 (0.00%)",
+        "0 of 288 requests failed",
         "",
     )
     failed = asked(late=[(12, 17)])
     failed[30] = Sample(3.0, 3.004, "failed", "timed out")
     assert judged(no_failure(failed)) == (
         "not met",
-        "1 of 251 (0.40%), the first at 3.0 s: timed out",
+        "1 of 251 requests failed, the first at 3.0 s: timed out",
         "",
     )
     state, measured, cause = judged(no_failure(asked(late=[(12, 17)])))
     assert (state, cause) == ("undecided", "busy")
-    assert measured.startswith("0 of 251 (0.00%); but no request was sent for 5.0 s")
+    assert measured.startswith("0 of 251 requests failed; but no request was sent for 5.0 s")
     assert no_failure(asked(late=[(12, 17)]), max_pause=5).ok, "slow nodes are asked less often"
 
 

@@ -8,6 +8,7 @@ import pytest
 from shop_api import ShopApi, pod, policy, service
 
 from kubedrill.cluster.kube.client import Kube
+from kubedrill.drill.results.run import Sample
 from kubedrill.drill.run.user_services.diagnosis import Diagnoser, Diagnosis
 
 TIMEOUT, REFUSED = (
@@ -18,7 +19,8 @@ OURSELVES = policy("ourselves", ingress=[{"from": [{"podSelector": {}}]}])
 
 
 def diagnosed(api: ShopApi, detail: str = TIMEOUT, **spec: Any) -> Diagnosis:
-    return Diagnoser(cast(Kube, api), "my context").diagnose_service(service(**spec), 80, detail)
+    newest = Sample(0, 1, "failed", detail)
+    return Diagnoser(cast(Kube, api), "my context").diagnose_service(service(**spec), 80, newest)
 
 
 def advised(found: Diagnosis) -> dict[str, Any]:
@@ -115,8 +117,14 @@ def test_what_the_user_may_not_read_is_named(kind: str) -> None:
     assert f"could not read {kind} in shop: forbidden" in found.reason
 
 
+def test_the_status_is_that_of_the_sample_whatever_its_words() -> None:
+    newest = Sample(0, 1, "failed", "Not Found", failure="404")
+    found = Diagnoser(cast(Kube, ShopApi([pod()])), "").diagnose_service(service(), 80, newest)
+    assert "--good 200-299,404" in found.reason
+
+
 def test_a_service_that_cannot_be_read_and_has_no_name() -> None:
     found = Diagnoser(cast(Kube, ShopApi([])), "").diagnose_service(
-        None, 80, "lookup cart.shop: no such host"
+        None, 80, Sample(0, 1, "failed", "lookup cart.shop: no such host")
     )
     assert "there is no such Service" in found.reason

@@ -160,7 +160,7 @@ class TestFault:
         with world.lab.fault(WORKER, role="runs a pod"):
             world.clock.sleep(9)
         assert world.lab.internal.spans == [
-            FaultSpan("stop kubelet", "worker-1", "runs a pod", 10, 22)
+            FaultSpan("stop kubelet", "worker-1", "runs a pod", 10, 22, ("lab-worker-1",))
         ]
         assert world.lab.internal.windows() == [(10, 22)]
         assert world.lab.internal.span() == (10, 22)
@@ -199,15 +199,17 @@ class TestFault:
             "lab-worker-1: systemctl start kubelet",
         ]
         assert world.lab.internal.spans == [
-            FaultSpan("stop kubelet", "worker-1", "", 0, 6),
-            FaultSpan("stop containerd", "worker-2", "", 1, 6),
+            FaultSpan("stop kubelet", "worker-1", "", 0, 6, ("lab-worker-1",)),
+            FaultSpan("stop containerd", "worker-2", "", 1, 6, ("lab-worker-2",)),
         ]
 
     def test_a_heal_that_fails(self, world: World) -> None:
         world.cannot_start("kubelet")
         with pytest.raises(HealFailed, match="Docker is gone"), world.lab.fault(WORKER):
             world.clock.sleep(5)
-        assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
+        assert world.lab.internal.spans == [
+            FaultSpan("stop kubelet", "worker-1", "", 0, None, ("lab-worker-1",))
+        ]
         assert not world.journal.is_empty()
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
         world.clock.time = 40
@@ -240,14 +242,18 @@ class TestFault:
         with pytest.raises(FaultRefused), world.lab.fault(WORKER, OTHER):
             reached.append("the block")
         assert reached == []
-        assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, 3)]
+        assert world.lab.internal.spans == [
+            FaultSpan("stop kubelet", "worker-1", "", 0, 3, ("lab-worker-1",))
+        ]
         assert world.journal.is_empty()
         assert world.stopped == {"lab-worker-2"}
 
     def test_one_whose_heal_is_left_out_is_not_called_healed(self, world: World) -> None:
         with world.lab.fault(NotUndone(WORKER)):
             pass
-        assert world.lab.internal.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
+        assert world.lab.internal.spans == [
+            FaultSpan("stop kubelet", "worker-1", "", 0, None, ("lab-worker-1",))
+        ]
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
 
     def test_a_host(self, world: World) -> None:

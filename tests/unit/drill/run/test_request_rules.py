@@ -24,16 +24,16 @@ LATE = [
 @pytest.mark.parametrize(("percent", "state"), [(1, "met"), (0.9, "not met")])
 def test_requests_without_a_response_have_failed(percent: float, state: str) -> None:
     found = require(LANE, RequestLimit(FAILURES, percent), [*FAST, REFUSED, LATE[0]])
-    assert (found.state, found.measured) == (state, "2 of 200 (1.0 %)")
+    assert (found.state, found.measured) == (state, "2 of 200 requests failed (1.0 %)")
 
 
 @pytest.mark.parametrize(
     ("more", "state", "measured"),
     [
-        ([SLOW] * 2, "met", "p99 10.0 ms of 200 requests"),
-        ([SLOW] * 3, "not met", "p99 500 ms of 201 requests"),
-        ([*[SLOW] * 3, *[REFUSED] * 500], "not met", "p99 500 ms of 201 requests"),
-        (LATE * 2, "not met", "p99 unknown, since 4 failed, of 202 requests"),
+        ([SLOW] * 2, "met", "p99 latency 10.0 ms"),
+        ([SLOW] * 3, "not met", "p99 latency 500 ms"),
+        ([*[SLOW] * 3, *[REFUSED] * 500], "not met", "p99 latency 500 ms"),
+        (LATE * 2, "not met", "p99 latency unknown; 4 of 202 requests failed"),
     ],
 )
 def test_the_p99_of_the_api_counts_timeouts_and_no_refusals(
@@ -109,7 +109,8 @@ def test_twenty_requests_are_enough_and_fewer_are_not_the_fault_of_busy_cores() 
     assert require(LANE, limit, FAST[:20]).state == "met"
     too_few = require(LANE, limit, [REFUSED])
     assert (too_few.ok, too_few.undecided) == (False, "other")
-    assert (too_few.measured, too_few.excuse) == ("1 of 1 (100.0 %)", "too few requests were sent")
+    assert too_few.measured == "1 of 1 request failed (100.0 %)"
+    assert too_few.excuse == "too few requests were sent"
 
 
 def test_a_latency_at_the_limit_is_within_it() -> None:

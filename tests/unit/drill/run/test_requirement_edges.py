@@ -36,7 +36,7 @@ def judge_gaps(at_most: float, *gaps: Gap, in_a_row: int = 0) -> Requirement:
     result = limits.judge_observed(
         limits.RequestLimit(limits.DOWNTIME, at_most), observed, sampling
     )
-    return requirements.convert_result(result, figures, sampling, "")
+    return requirements.convert_result(result, sampling, "")
 
 
 def outage(start: float, end: float, *, shortest: float | None = None, bad: int = 10) -> Gap:
@@ -116,7 +116,7 @@ def test_enough_failures_in_a_row_prove_an_outage() -> None:
 def test_the_rule_of_a_gap_is_stored_as_before() -> None:
     requirement = require_outage(GOOD, 0, (2, 8))
     when = "from 2 s to 8 s of the run"
-    assert requirement.text == f"API: never down ({when})"
+    assert requirement.text == f"API: no failed request ({when})"
     assert requirement.rule == {
         "kind": "gap",
         "lane": "api",
@@ -134,16 +134,10 @@ def test_a_part_is_judged_if_sampling_ended_in_it_but_not_before() -> None:
     assert unsampled.text == "API: no outage longer than 3 s (too late)"
 
 
-def test_a_short_outage_in_another_part_is_mentioned() -> None:
-    measured = require_outage(send(failing=(1, 1.5)), 3, (10, 20)).measured
-    assert "0 requests failed then, 5 of 300" in measured
-    assert "an outage of 0.50 s" in measured
-
-
 @pytest.mark.parametrize(("end", "expected"), [(12, "met"), (12.5, "other")])
 def test_an_earlier_outage_may_go_on_for_two_seconds(end: float, expected: str) -> None:
     requirement = require_outage(send(failing=(5, end)), 0, (10, 20))
-    assert (requirement.text[:15], outcome(requirement)) == ("API: never down", expected)
+    assert (requirement.text[:22], outcome(requirement)) == ("API: no failed request", expected)
 
 
 @pytest.mark.parametrize(("end", "expected"), [(12, "met"), (12.5, "busy")])

@@ -89,8 +89,8 @@ class TestRequire:
     @pytest.mark.parametrize(
         ("bad", "measured", "ok"),
         [
-            ((0, 0), "0 of 400 (0.00%)", True),
-            ((3, 1), "4 of 400 (1.00%), the first at 0.0 s", False),
+            ((0, 0), "0 of 400 requests failed", True),
+            ((3, 1), "4 of 400 requests failed, the first at 0.0 s", False),
         ],
     )
     def test_no_failure(self, world: World, bad: tuple[int, int], measured: str, ok: bool) -> None:

@@ -9,7 +9,7 @@ from run_world import World
 from kubedrill.drill.judge.words import requirement_sentences as words
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report.summary import compose, stored
-from kubedrill.drill.results.run import Requirement, Run
+from kubedrill.drill.results.run import FaultSpan, Requirement, Run
 from kubedrill.drill.run import Scenario, runner
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.terminal.console import Console
@@ -43,7 +43,8 @@ def test_a_period_and_a_timed_state() -> None:
     ["lab-worker-1-backup", "lab-worker-1.shop.svc", "lab-load-balancers", "db.lab-worker-1"],
 )
 def test_a_name_that_resembles_a_node(name: str) -> None:
-    assert words.name_nodes(RUN, f"{name}, lab-worker-1") == f"{name}, worker-1"
+    fault = FaultSpan("kill", "", "", 0, 1, (name, "lab-worker-1"))
+    assert words.name_fault_target(RUN, fault) == f"{name}, worker-1"
 
 
 @pytest.mark.parametrize("is_users", [True, False])

@@ -428,8 +428,8 @@ def test_reboots_and_stops_of_etcd_are_faults_in_their_order(
     probes = [watch_service(bench, node) for node in (PLANE, WORKER)]
     session.record_histories()
     assert bench.lab.internal.spans == [
-        FaultSpan("reboot", "lab-worker-1", "", 10, 20),
-        FaultSpan("stop etcd on", "lab-control-plane-1", "", 30, None),
+        FaultSpan("reboot", "lab-worker-1", "", 10, 20, ("lab-worker-1",)),
+        FaultSpan("stop etcd on", "lab-control-plane-1", "", 30, None, ("lab-control-plane-1",)),
     ]
     assert list(map(bench.lab.internal.services.watched.was_hit, probes)) == [False, True]
 
