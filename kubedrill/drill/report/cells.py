@@ -8,6 +8,7 @@ from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.drill.judge.words import cell_sentences, sentences
+from kubedrill.drill.judge.words.phrases import Finding
 from kubedrill.drill.report.formatting import milliseconds
 from kubedrill.drill.results.run import Cell, Run
 from kubedrill.system.terminal.terminal_text import markdown as escape
@@ -94,15 +95,15 @@ def shows_share(cell: Cell) -> bool:
 
 def _describe_deciding_figure(cell: Cell) -> str:
     """Return the one figure that best explains a cell's state, such as 'down 4.5 s'."""
+    finding = cell_sentences.read_finding(cell)
     # A row of the kind 'slow' sends only a few long requests, too few for a percentage.
     if FAILURES in cell.missed and cell.kind != "slow":
         return f"{100 * cell.failed / cell.requests:.1f}% lost"
-    if cell.missed == (LATENCY,):
+    if finding.kind == LATENCY:
         return f"p99 {milliseconds(cell.p99)}"
-    if cell.missed == (RECOVERY,):
-        return "no recovery"
-    if cell.failed and cell_sentences.find_main_limit(cell) == RECOVERY_TIME:
-        return f"back in {cell.recovery:.1f} s" if cell.has_recovered else "no recovery"
+    if finding.kind == RECOVERY or (cell.failed and finding.kind == RECOVERY_TIME):
+        is_back = finding.kind == RECOVERY_TIME and cell.has_recovered
+        return f"back in {finding.format_figure()}" if is_back else "no recovery"
     if cell.missed == (cell_sentences.CONTAINERS,):
         return failures.KILLED if failures.KILLED in cell.failures else failures.CRASHED
     if not cell.failed:
@@ -205,9 +206,8 @@ def format_long(cell: Cell | None) -> list[str]:
 def _describe_recovery(cell: Cell) -> list[str]:
     if cell.recovery is None or cell.kind == "slow":
         return []
-    if cell.has_recovered:
-        return [f"recovery after {cell.recovery:.1f} s"]
-    return [f"no recovery in {cell.recovery:.1f} s"]
+    finding = Finding(RECOVERY_TIME, cell.recovery, is_unfinished=not cell.has_recovered)
+    return [f"{finding.quantity} {finding.format_figure()}"]
 
 
 def describe_fix_effect(run: Run) -> str:

@@ -49,8 +49,6 @@ _VALUE_PATTERNS = {
     "within": r"(?P<measured>[\d.]+) s",
     "writes": r"(?P<acknowledged>\d+) acknowledged, (?P<lost>\d+) lost",
     "together": r"(?P<lanes>\S+ and \S+) for (?P<measured>[\d.]+) s",
-    "awake": r"it (?P<sleeps>slept .+)",
-    "answered": r"[^:]+: (?P<titles>.+)",
 }
 
 
@@ -237,8 +235,7 @@ def _read_values(kind: str, text: str, measured: str) -> dict[str, Any]:
         return {}
     values: dict[str, Any] = {}
     for key, value in match.groupdict().items():
-        # These three values are lists of strings. All other values are numbers.
-        if key in ("lanes", "titles", "sleeps"):
+        if key == "lanes":  # all other values are numbers
             values[key] = [value]
         else:
             values[key] = float(value.replace(",", "")) if value else None

@@ -205,10 +205,8 @@ def find_main_limit(cell: Cell) -> str:
 
 def describe_limits(limits: Mapping[str, float]) -> str:
     """Return limits in words."""
-    clauses = []
-    for kind, limit in limits.items():
-        if kind == CONTAINERS:
-            clauses.append("no container is killed or crashes")
-        else:
-            clauses.append(phrases.describe_limit(kind, limit))
-    return ", and ".join(clauses)
+    on_containers = "no container is killed or crashes"
+    return ", and ".join(
+        on_containers if kind == CONTAINERS else phrases.describe_limit(kind, limit)
+        for kind, limit in limits.items()
+    )

@@ -1,11 +1,10 @@
 """Convert the result of a limit check into the `Requirement` that a report stores."""
 
-import math
 from collections.abc import Mapping
 from typing import Any
 
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, Doubt, LimitResult
-from kubedrill.drill.judge.measurement import to_stored
+from kubedrill.drill.judge.measurement import Measurement, to_stored
 from kubedrill.drill.judge.words import phrases
 from kubedrill.drill.results.run import ProbeInfo, Requirement
 
@@ -82,33 +81,27 @@ def _collect_values(result: LimitResult) -> dict[str, Any]:
 
 
 def _describe_figure(result: LimitResult) -> str:
-    limit, figure = result.limit, result.figure
-    failed = phrases.describe_failed(result.failed, result.sent)
+    limit = result.limit
+    is_outage_in_part = limit.kind == DOWNTIME and limit.window
+    failed = phrases.describe_failed(result.failed, None if is_outage_in_part else result.sent)
     if limit.kind == FAILURES:
-        return f"{failed} ({figure.value:.1f} %)"
+        return f"{failed} ({result.figure.value:.1f} %)"
     if result.doubt is Doubt.FEW and limit.kind != LATENCY:
         return "unknown"
-    is_unfinished = figure.value == math.inf and limit.kind != LATENCY
-    value = figure.at_least if is_unfinished else figure.value
-    finding = phrases.Finding(limit.kind, value, is_unfinished=is_unfinished)
+    values = _collect_values(result)
+    finding = phrases.Finding.of(limit.kind, limit.at_most, values, is_met=result.state == "met")
     words = f"{finding.quantity} {finding.format_figure(is_exact=True)}"
     # If no outage is allowed, the bounds count failed requests, and are no seconds to show.
-    if not (limit.kind in (LATENCY, RECOVERY) or limit.allows_no_failure or is_unfinished):
-        words += _describe_bound(result)
-    if limit.kind == DOWNTIME and limit.window:
-        failed = phrases.describe_failed(result.failed, None)
+    if limit.kind not in (LATENCY, RECOVERY) and limit.at_most and not finding.is_unfinished:
+        words += _describe_bound(result.figure, limit.at_most)
     return f"{words}; {failed}" if result.failed else words
 
 
-def _describe_bound(result: LimitResult) -> str:
+def _describe_bound(figure: Measurement, limit: float) -> str:
     """Return the bound that decides, if it differs from the figure."""
-    figure = result.figure
-    limit = result.limit.at_most
     if limit < figure.at_least < figure.value:
         return f", at least {figure.at_least:.2f} s"
-    if figure.value < figure.at_most <= limit:
-        return f", at most {figure.at_most:.2f} s"
-    return ""
+    return f", at most {figure.at_most:.2f} s" if figure.value < figure.at_most <= limit else ""
 
 
 def _explain_doubt(result: LimitResult) -> str:

@@ -1,8 +1,9 @@
 """Word a limit on requests, and what was found, for stored text, terminal, page and cells."""
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from kubedrill.drill.judge.limits import (
     DOWNTIME,
@@ -12,15 +13,12 @@ from kubedrill.drill.judge.limits import (
     RECOVERY,
     RECOVERY_TIME,
 )
+from kubedrill.drill.judge.measurement import from_stored
 from kubedrill.system.terminal.console import several
 
 
 class _Wording(NamedTuple):
-    """The words for one kind of limit. `{}` stands for the limit with its unit.
-
-    Args:
-        allowance: the limit beside a figure of another kind.
-    """
+    """The words for one kind of limit. `allowance` stands beside a figure of another kind."""
 
     quantity: str
     demand: str
@@ -115,6 +113,16 @@ class Finding:
     is_unfinished: bool = False
     is_met: bool = False
 
+    @classmethod
+    def of(cls, kind: str, at_most: float, values: Mapping[str, Any], *, is_met: bool) -> Finding:
+        """Return the finding in the values of `Requirement.found`."""
+        value = from_stored(values["measured"])
+        is_unfinished = kind == RECOVERY and not (value or is_met)
+        if value == math.inf and kind != LATENCY:
+            value, is_unfinished = values["at_least"], True
+        failed, sent = int(values.get("failed") or 0), int(values.get("sent") or 0)
+        return cls(kind, value, at_most, failed, sent, is_unfinished, is_met)
+
     @property
     def quantity(self) -> str:
         return _WORDINGS[self.kind].quantity
@@ -141,23 +149,19 @@ class Finding:
         if self.kind == FAILURES:
             share = f", which is {self.format_figure()}" if self.at_most else ""
             return f"{subject} lost {self.failed} of {self.sent} requests{period}{share}"
-        if self.kind == DOWNTIME:
-            return f"{subject} {'were' if is_plural else 'was'} {self._describe_outage()}{period}"
-        return f"{subject} {self._describe_recovery()}{period}"
-
-    def _describe_outage(self) -> str:
-        if self.is_unfinished:
-            return f"still down at the end, after {self._format_seconds()}"
-        return f"down for {self._format_seconds()}" if self.value or self.failed else "never down"
+        if self.kind != DOWNTIME:
+            return f"{subject} {self._describe_recovery()}{period}"
+        how = "still down at the end, after" if self.is_unfinished else "down for"
+        outage = f"{how} {self._format_seconds()}" if self.value or self.failed else "never down"
+        return f"{subject} {'were' if is_plural else 'was'} {outage}{period}"
 
     def _describe_recovery(self) -> str:
         if self.is_unfinished and not self.value:
             return "showed no recovery"
-        if self.kind == RECOVERY and self.value:
-            return "went on losing requests"
+        if self.kind == RECOVERY and (self.value or self.failed):
+            return "went on losing requests" if self.value else "recovered in time"
         if not self.value:
-            is_needed = self.kind == RECOVERY and self.failed
-            return "recovered in time" if is_needed else "needed no recovery"
+            return "needed no recovery"
         return f"{'recovered in' if self.is_met else 'kept failing for'} {self._format_seconds()}"
 
     def _format_seconds(self) -> str:

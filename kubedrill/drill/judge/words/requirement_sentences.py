@@ -13,8 +13,7 @@ from kubedrill.drill.judge import outages, quorum, recoveries
 from kubedrill.drill.judge.findings import controllers, flaws, lost_agents
 from kubedrill.drill.judge.findings.lost_settings import SETTINGS_KIND
 from kubedrill.drill.judge.findings.omissions import OMISSION_KIND
-from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.drill.judge.measurement import from_stored
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.drill.judge.requirements import EXPECTATION, REQUEST_KINDS
 from kubedrill.drill.judge.words import phrases
 from kubedrill.drill.judge.words.phrases import Finding, format_seconds
@@ -99,31 +98,17 @@ def describe_demand(run: Run, item: Requirement) -> str:
 
 
 def read_finding(run: Run, item: Requirement) -> Finding | None:
-    """Return what a limit on requests has found; None for any other requirement.
-
-    An old report may lack the values. Then the result is None, too.
-    """
+    """Return what a limit on requests has found; None for other kinds, or without values."""
     kind, at_most = read_limit(item)
     figures = find_figures(run, item)
     if kind == DOWNTIME and figures:
-        gaps = list_outages(run, item)
-        longest = max(gaps, key=lambda gap: gap.measured, default=None)
-        if not longest:
-            return Finding(DOWNTIME, 0, at_most)
-        failed = sum(gap.bad or 1 for gap in gaps)
-        is_unfinished = figures.is_unfinished(longest.end)
-        return Finding(DOWNTIME, longest.measured, at_most, failed, is_unfinished=is_unfinished)
-    values = item.found
-    if kind == DOWNTIME or item.kind not in REQUEST_KINDS or "measured" not in values:
+        seconds = find_outage_seconds(run, item)
+        longest = [gap for gap in list_outages(run, item) if gap.measured == seconds]
+        is_unfinished = any(figures.is_unfinished(gap.end) for gap in longest)
+        return Finding(DOWNTIME, seconds, at_most, is_unfinished=is_unfinished)
+    if kind == DOWNTIME or item.kind not in REQUEST_KINDS or "measured" not in item.found:
         return None
-    value = from_stored(values["measured"])
-    is_unfinished = False
-    if kind == RECOVERY_TIME and value == math.inf:
-        value, is_unfinished = values["at_least"], True
-    elif kind == RECOVERY:
-        is_unfinished = not value and values.get("at_most") != 0
-    failed, sent = int(values.get("failed") or 0), int(values.get("sent") or 0)
-    return Finding(kind, value, at_most, failed, sent, is_unfinished, item.ok)
+    return Finding.of(kind, at_most, item.found, is_met=item.ok)
 
 
 def find_longest_outage(figures: ProbeFigures) -> Finding:
@@ -143,7 +128,10 @@ def describe_result(run: Run, item: Requirement) -> tuple[str, str]:
     allowed = f" (allowed: {phrases.describe_allowed(kind, at_most, beside=kind)})"
     figures = find_figures(run, item)
     if kind == DOWNTIME and figures:
-        return _complete_downtime(run, item, figures, sentence, allowed)
+        if finding.value:
+            fault_recoveries = list_fault_recoveries(figures, item.rule.get("between"))
+            sentence += allowed + describe_lasting(fault_recoveries, finding.value)
+        return sentence, _count_failed_in_outages(run, item, figures)
     if kind in (FAILURES, LATENCY):
         return f"{sentence}{allowed}", ""
     count_suffix = f"; {phrases.describe_failed(finding.failed, finding.sent)} then"
@@ -207,20 +195,11 @@ def _describe_finding(run: Run, probe: str, finding: Finding, period: str = "") 
     return finding.describe(name_target(run, probe), period, is_plural=probe in _PLURAL_PROBES)
 
 
-def _complete_downtime(
-    run: Run, item: Requirement, figures: ProbeFigures, sentence: str, allowed: str
-) -> tuple[str, str]:
-    """Return the result of `describe_result` for a limit on outages."""
-    gaps = list_outages(run, item)
-    between = item.rule.get("between")
-    if not gaps:
-        return sentence, "" if between else f"; {_describe_failed(figures)}"
-    fault_recoveries = list_fault_recoveries(figures, between)
-    sentence += allowed + describe_lasting(fault_recoveries, find_outage_seconds(run, item))
-    failed = outages.count_failed_in_gaps(gaps)
-    if between and failed is not None:
-        return sentence, f"; {phrases.describe_failed(failed, None)}"
-    return sentence, f"; {_describe_failed(figures)}"
+def _count_failed_in_outages(run: Run, item: Requirement, figures: ProbeFigures) -> str:
+    failed = outages.count_failed_in_gaps(list_outages(run, item))
+    if failed is None or not item.rule.get("between"):
+        return f"; {_describe_failed(figures)}"
+    return f"; {phrases.describe_failed(failed, None)}" if failed else ""
 
 
 def _describe_open_end(run: Run, item: Requirement) -> str:
