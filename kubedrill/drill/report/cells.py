@@ -8,7 +8,7 @@ from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.drill.judge.words import cell_sentences, sentences
-from kubedrill.drill.judge.words.phrases import Finding
+from kubedrill.drill.judge.words.phrases import LimitFinding
 from kubedrill.drill.report.formatting import milliseconds
 from kubedrill.drill.results.run import Cell, Run
 from kubedrill.system.terminal.terminal_text import markdown as escape
@@ -206,7 +206,7 @@ def format_long(cell: Cell | None) -> list[str]:
 def _describe_recovery(cell: Cell) -> list[str]:
     if cell.recovery is None or cell.kind == "slow":
         return []
-    finding = Finding(RECOVERY_TIME, cell.recovery, is_unfinished=not cell.has_recovered)
+    finding = LimitFinding(RECOVERY_TIME, cell.recovery, is_unfinished=not cell.has_recovered)
     return [f"{finding.quantity} {finding.format_figure()}"]
 
 

@@ -7,7 +7,7 @@ from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.drill.judge.measurement import from_stored
 from kubedrill.drill.judge.words import phrases
-from kubedrill.drill.judge.words.phrases import Finding
+from kubedrill.drill.judge.words.phrases import LimitFinding
 from kubedrill.drill.judge.words.requirement_sentences import is_lasting
 from kubedrill.drill.results.run import Cell, Run
 
@@ -141,21 +141,21 @@ def find_outage_seconds(cell: Cell) -> float:
     return cell.downtime if is_outage else 0.0
 
 
-def read_finding(cell: Cell) -> Finding:
+def read_finding(cell: Cell) -> LimitFinding:
     """Return the figure that describes a cell's requests best."""
     counts = (cell.failed, cell.requests)
     if cell.missed == (LATENCY,):
-        return Finding(LATENCY, from_stored(cell.p99), cell.limits.get(LATENCY), *counts)
+        return LimitFinding(LATENCY, from_stored(cell.p99), cell.limits.get(LATENCY), *counts)
     if cell.missed == (RECOVERY,):
-        return Finding(RECOVERY, 1)
+        return LimitFinding(RECOVERY, 1)
     if find_main_limit(cell) == RECOVERY_TIME:
-        finding = Finding(RECOVERY_TIME, cell.recovery or 0, cell.limits[RECOVERY_TIME])
+        finding = LimitFinding(RECOVERY_TIME, cell.recovery or 0, cell.limits[RECOVERY_TIME])
         is_met = cell.state == "ok" and cell.has_recovered
         return replace(finding, is_unfinished=not cell.has_recovered, is_met=is_met)
     if find_outage_seconds(cell):
-        return Finding(DOWNTIME, cell.downtime, cell.limits.get(DOWNTIME))
+        return LimitFinding(DOWNTIME, cell.downtime, cell.limits.get(DOWNTIME))
     share = 100 * cell.failed / max(cell.requests, 1)
-    return Finding(FAILURES, share, cell.limits.get(FAILURES), *counts)
+    return LimitFinding(FAILURES, share, cell.limits.get(FAILURES), *counts)
 
 
 def _describe_harm(cell: Cell) -> str:

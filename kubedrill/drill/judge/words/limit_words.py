@@ -89,7 +89,9 @@ def _describe_figure(result: LimitResult) -> str:
     if result.doubt is Doubt.FEW and limit.kind != LATENCY:
         return "unknown"
     values = _collect_values(result)
-    finding = phrases.Finding.of(limit.kind, limit.at_most, values, is_met=result.state == "met")
+    finding = phrases.LimitFinding.of(
+        limit.kind, limit.at_most, values, is_met=result.state == "met"
+    )
     words = f"{finding.quantity} {finding.format_figure(is_exact=True)}"
     # If no outage is allowed, the bounds count failed requests, and are no seconds to show.
     if limit.kind not in (LATENCY, RECOVERY) and limit.at_most and not finding.is_unfinished:

@@ -96,7 +96,7 @@ def _allows_no_failure(kind: str, at_most: float) -> bool:
 
 
 @dataclass(frozen=True)
-class Finding:
+class LimitFinding:
     """What the requests of a probe have shown, in the quantity of one kind of limit.
 
     Args:
@@ -114,7 +114,9 @@ class Finding:
     is_met: bool = False
 
     @classmethod
-    def of(cls, kind: str, at_most: float, values: Mapping[str, Any], *, is_met: bool) -> Finding:
+    def of(
+        cls, kind: str, at_most: float, values: Mapping[str, Any], *, is_met: bool
+    ) -> LimitFinding:
         """Return the finding in the values of `Requirement.found`."""
         value = from_stored(values["measured"])
         is_unfinished = kind == RECOVERY and not (value or is_met)

@@ -16,7 +16,7 @@ from kubedrill.drill.judge.findings.omissions import OMISSION_KIND
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.drill.judge.requirements import EXPECTATION, REQUEST_KINDS
 from kubedrill.drill.judge.words import phrases
-from kubedrill.drill.judge.words.phrases import Finding, format_seconds
+from kubedrill.drill.judge.words.phrases import LimitFinding, format_seconds
 from kubedrill.drill.results import probe_names
 from kubedrill.drill.results.run import (
     USER_PROBE_PREFIX,
@@ -97,7 +97,7 @@ def describe_demand(run: Run, item: Requirement) -> str:
     return f"{name_target(run, item.rule['lane'])}: {limit}"
 
 
-def read_finding(run: Run, item: Requirement) -> Finding | None:
+def read_finding(run: Run, item: Requirement) -> LimitFinding | None:
     """Return what a limit on requests has found; None for other kinds, or without values."""
     kind, at_most = read_limit(item)
     figures = find_figures(run, item)
@@ -105,17 +105,17 @@ def read_finding(run: Run, item: Requirement) -> Finding | None:
         seconds = find_outage_seconds(run, item)
         longest = [gap for gap in list_outages(run, item) if gap.measured == seconds]
         is_unfinished = any(figures.is_unfinished(gap.end) for gap in longest)
-        return Finding(DOWNTIME, seconds, at_most, is_unfinished=is_unfinished)
+        return LimitFinding(DOWNTIME, seconds, at_most, is_unfinished=is_unfinished)
     if kind == DOWNTIME or item.kind not in REQUEST_KINDS or "measured" not in item.found:
         return None
-    return Finding.of(kind, at_most, item.found, is_met=item.ok)
+    return LimitFinding.of(kind, at_most, item.found, is_met=item.ok)
 
 
-def find_longest_outage(figures: ProbeFigures) -> Finding:
+def find_longest_outage(figures: ProbeFigures) -> LimitFinding:
     """Return the longest outage of a probe in the whole run."""
     start, end = find_longest_window(figures.windows)
     is_unfinished = end > start and figures.is_unfinished(end)
-    return Finding(DOWNTIME, end - start, failed=figures.bad, is_unfinished=is_unfinished)
+    return LimitFinding(DOWNTIME, end - start, failed=figures.bad, is_unfinished=is_unfinished)
 
 
 def describe_result(run: Run, item: Requirement) -> tuple[str, str]:
@@ -191,7 +191,7 @@ def describe_period(item: Requirement) -> str:
     return f' in the period "{name}"' if name else ""
 
 
-def _describe_finding(run: Run, probe: str, finding: Finding, period: str = "") -> str:
+def _describe_finding(run: Run, probe: str, finding: LimitFinding, period: str = "") -> str:
     return finding.describe(name_target(run, probe), period, is_plural=probe in _PLURAL_PROBES)
 
 

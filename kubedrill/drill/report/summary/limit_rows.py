@@ -9,7 +9,7 @@ from kubedrill.drill.judge.measurement import Measurement, from_stored
 from kubedrill.drill.judge.requirements import EXPECTATION
 from kubedrill.drill.judge.words import phrases
 from kubedrill.drill.judge.words import requirement_sentences as words
-from kubedrill.drill.judge.words.phrases import Finding, format_seconds
+from kubedrill.drill.judge.words.phrases import LimitFinding, format_seconds
 from kubedrill.drill.report.summary.model import LimitRow, Mark
 from kubedrill.drill.report.summary.on_purpose import IntendedOutage
 from kubedrill.drill.results.run import Expectation, ProbeFigures, Requirement, Run
@@ -95,24 +95,24 @@ def build_unlimited_rows(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     rows = [replace(_make_row(run, probe, "no limit", outage), figure=figure)]
     # The description is empty unless failures went on much longer than the longest outage.
     if words.describe_lasting(words.list_fault_recoveries(figures, None), figures.longest):
-        row = _make_row(run, probe, "no limit", Finding(RECOVERY_TIME))
+        row = _make_row(run, probe, "no limit", LimitFinding(RECOVERY_TIME))
         rows.append(replace(row, measured=words.describe_recovery(figures)))
     return [*rows, _make_row(run, probe, "no limit", _count_failures(figures))]
 
 
 def build_intended_row(run: Run, outage: IntendedOutage) -> LimitRow:
-    finding = Finding(DOWNTIME, outage.end - outage.start)
+    finding = LimitFinding(DOWNTIME, outage.end - outage.start)
     return _make_row(run, outage.probe, "on purpose", finding, "no limit")
 
 
 def build_side_effect_row(run: Run, probe: str, seconds: float) -> LimitRow:
-    row = _make_row(run, probe, "no limit", Finding(DOWNTIME, seconds))
+    row = _make_row(run, probe, "no limit", LimitFinding(DOWNTIME, seconds))
     # As a row of the user's, it would move its fault before earlier ones.
     return replace(row, is_user_service=False)
 
 
 def _build_request_row(
-    run: Run, requirement: Requirement, figures: ProbeFigures, finding: Finding
+    run: Run, requirement: Requirement, figures: ProbeFigures, finding: LimitFinding
 ) -> LimitRow:
     """Return the row of a limit on the requests of a probe."""
     mark = _MARKS[requirement.state]
@@ -135,11 +135,13 @@ def _build_request_row(
     return replace(row, figure=comparable, share_used=finding.value / limit if limit else 0)
 
 
-def _count_failures(figures: ProbeFigures) -> Finding:
-    return Finding(FAILURES, failed=figures.bad, sent=figures.samples)
+def _count_failures(figures: ProbeFigures) -> LimitFinding:
+    return LimitFinding(FAILURES, failed=figures.bad, sent=figures.samples)
 
 
-def _make_row(run: Run, probe: str, mark: Mark, finding: Finding, allowed: str = "") -> LimitRow:
+def _make_row(
+    run: Run, probe: str, mark: Mark, finding: LimitFinding, allowed: str = ""
+) -> LimitRow:
     return LimitRow(
         mark,
         f"{words.name_target(run, probe)}: {finding.quantity}",

@@ -134,7 +134,7 @@ def test_an_error_for_which_no_requirement_stands(tmp_path: Path) -> None:
         (20, "PASS", "in time", "recovered in time"),
     ],
 )
-def test_a_recovery_after_not_ready_is_told_under_its_fault(
+def test_a_recovery_after_not_ready_has_a_row_under_its_fault(
     at_most: float, mark: str, figure: str, harm: str
 ) -> None:
     item = limit_on_web(RECOVERY, at_most)
