@@ -184,6 +184,7 @@ __all__ = [  # noqa: RUF022 (sorted by purpose)
 ]
 
 from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.node_grace import NODE_GRACE
 from kubedrill.cluster.config.node_settings import ZONE
 from kubedrill.cluster.host.docker import dockerd
 from kubedrill.cluster.images import build
@@ -202,7 +203,6 @@ from kubedrill.cluster.kube.components import etcd, loadbalancer, metallb, stati
 from kubedrill.cluster.kube.network import API_PORT, to_yaml
 from kubedrill.cluster.kube.timers import Timers
 from kubedrill.cluster.kubeadm import kubeadm_config
-from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
 from kubedrill.cluster.nodes.base import File, Node
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.operate import checkpoints, cluster, lifecycle

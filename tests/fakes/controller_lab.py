@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from kubedrill.cluster.kube.client import PodSnapshot
-from kubedrill.drill.judge.load import Excuse
 from kubedrill.drill.judge.requirements import with_excuse
 from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.results.doubts import Doubt, DoubtKind
 from kubedrill.drill.results.run import Requirement, Window
 from kubedrill.drill.run.controllers import controller_check, leaders, workloads
 from kubedrill.drill.run.controllers.api_requests import ApiRequest
@@ -39,7 +39,7 @@ class ControllerLab:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.time = 100.0
-        self.internal = self
+        self.record = self
         self.requests = [watch(DNS, 1), watch(DNS, 110)]
         self.containers = [ContainerRun(pod, "main", 0, 0, True) for pod in (DNS, FIRST, SECOND)]
         self.holder = "mirror-1"
@@ -64,7 +64,7 @@ class ControllerLab:
 
     def add_requirement(self, requirement: Requirement, moments: Sequence[Window] = ()) -> None:
         is_excused = self.busy and any(start < end for start, end in moments)
-        excuse = Excuse(self.busy, "busy") if is_excused else None
+        excuse = Doubt(DoubtKind.STARVED, self.busy, overload="nodes") if is_excused else None
         self.requirements.append(with_excuse(requirement, excuse))
 
     def _read_log(self) -> list[ApiRequest]:
@@ -110,7 +110,7 @@ class ControllerLab:
         if not ok:
             raise Inconclusive(what)
 
-    def expect_quietly(
+    def poll(
         self, read: Callable[[], Any], check: Callable[..., Any], *, within: float, every: float
     ) -> Any:
         end = self.time + within

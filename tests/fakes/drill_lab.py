@@ -29,14 +29,15 @@ class DrillLab:
     """
 
     shared = False
+    spared_node = ""
     has_external_etcd = Lab.has_external_etcd
     survives_without = Lab.survives_without
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.internal = self
+        self.record = self
         self.endpoint = ApiEndpoint(cluster)
-        self.services = SimpleNamespace(is_rehearsal=False)
+        self.services = SimpleNamespace(is_data_expendable=False)
         self.probe_limits = SimpleNamespace()
         self.tainted = {node.name for node in cluster.nodes if node.role == "control-plane"}
         self.faults: list[Any] = []

@@ -44,7 +44,7 @@ class Form:
 
     def check_cause(self, run: Run) -> None:
         """A broken form has its true cause, and no other. A sound one has not even a warning."""
-        cells = run.rehearsal.cells
+        cells = run.table.cells
         if not self.is_broken:
             assert [cell.warnings for cell in cells if cell.warnings] == []
             return
@@ -63,7 +63,11 @@ class Form:
         report = json.loads((directory / "report.json").read_text())
         report |= {"steps": [], "events": [], "facts": {}, "machine": "", "parts": []}
         files = {"report.json": json.dumps(report)}
-        for file in (directory / "rehearsal.json", *directory.glob("samples/*")):
+        for file in (
+            directory / "record.json",
+            directory / "load.json",
+            *directory.glob("samples/*"),
+        ):
             files[str(file.relative_to(directory))] = file.read_text()
         self.recording.parent.mkdir(exist_ok=True)
         self.recording.write_bytes(gzip.compress(json.dumps(files).encode(), mtime=0))

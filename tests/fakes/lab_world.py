@@ -105,6 +105,9 @@ class FakeMonitor:
         """Let the nodes wait for a core throughout a part of the run."""
         self.waits.totals = [(start, 0), (end, end - start)]
 
+    def find_sampled_window(self) -> tuple[float, float]:
+        return 0, self.count / 10
+
     def list_failing_own_probes(self) -> list[str]:
         return []
 

@@ -321,7 +321,7 @@ def rehearsed() -> tuple[Run, Samples]:
         verdict="failed",
         bare_reason=reason,
         requirements=tuple(limits),
-        rehearsal=replace(run.rehearsal, cells=cells),
+        table=replace(run.table, cells=cells),
     ), samples
 
 

@@ -280,7 +280,7 @@ class RunbookWorld:
         self._effects = effects
 
         def body(lab: Lab) -> None:
-            lab.internal.accepted_omissions = self.accepted
+            lab.record.accepted_omissions = self.accepted
             drill(lab)
 
         return self.world.run(body)[0]

@@ -23,23 +23,29 @@ from kubedrill.apps.rehearsal.play import pod_history
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.firewall import service as firewall
-from kubedrill.cluster.host.cpu import CpuLog
 from kubedrill.cluster.nodes.base import File
 from kubedrill.cluster.operate.data import node_data
 from kubedrill.drill.faults.needs import TRIALS
 from kubedrill.drill.faults.service_down import ServiceDown
 from kubedrill.drill.faults.undo.journal import Journal
-from kubedrill.drill.judge import outages
+from kubedrill.drill.judge import outages, run_judge
+from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.findings import omissions
-from kubedrill.drill.judge.load import Excuse, Wait
+from kubedrill.drill.judge.load import HostLoad, LoadLog
+from kubedrill.drill.judge.measurements import Measurements, ProbeConditions
+from kubedrill.drill.judge.record import CheckedDemand, RunRecord
 from kubedrill.drill.judge.verdict import Ending, Inconclusive, Unmet
 from kubedrill.drill.report import junit
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.observed import ClusterHistory
-from kubedrill.drill.results.run import ProbeInfo, Requirement, Run, Sample
+from kubedrill.drill.results.run import DrillRecord, ProbeInfo, Requirement, Run, Sample
 from kubedrill.drill.run import Scenario, runner
 from kubedrill.drill.run.controllers.demands import ControllerDemands
 from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.lab_parts.lab_record import LabRecord
+from kubedrill.drill.run.running.conclusion import JudgedRun
+from kubedrill.drill.run.user_services import service_record
+from kubedrill.drill.run.user_services.lab_services import Services
 from kubedrill.system import generated_yaml, shell
 from kubedrill.system.errors import TimedOut
 from kubedrill.system.terminal.console import Console
@@ -104,6 +110,10 @@ def _title(item: Item) -> str:
 def _is_for_probes(item: Item) -> bool:
     """Return whether an object gives the probe pod its rights, which every rehearsal does."""
     return item["metadata"]["name"] == adjustments.ACCOUNT
+
+
+def _describe_probe(name: str) -> ProbeInfo:
+    return ProbeInfo(name, name, 0.1, "service", "new")
 
 
 class Pages:
@@ -177,7 +187,6 @@ class ScriptedCluster:
         self.zones = {"worker-1": "a", "worker-2": "b", "worker-3": "c"}
         self.statuses: dict[str, Item] = {}
         self.operator: Callable[[Item], list[Item]] = lambda _: []
-        self.probe_limits = SimpleNamespace(notice_missed=lambda limits, since: None)
         self.messages: list[str] = []
         self.watched: list[tuple[str, str]] = []
         self.scripts: list[tuple[str, str]] = []
@@ -208,7 +217,7 @@ class ScriptedCluster:
         self.removed_when_run: dict[str, list[str]] = {}
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
-        self.internal = self
+        self.record = self
         self.spared_node = ""
         self._numbers = itertools.count()
         self._nodes = [
@@ -284,30 +293,41 @@ class ScriptedCluster:
         self.runner_parts.append(parts)
         ending = Ending()
         try:
-            drill.body(self)
+            self.drill_result = drill.body(self)
         except Unmet as error:
             ending = Ending(str(error), wait=error.wait)
+            self.add_requirement(rules.missed_expectation(str(error)), error=error)
         except Inconclusive as error:
             ending = Ending.of(error)
-        excuse = self.ask_for_excuse(ending.wait)
-        ending = ending.with_excuse(excuse) if excuse else ending
         folder = runner.runs() / f"{next(self._numbers)}-{drill.name}"
         folder.mkdir(parents=True)
-        lanes = tuple(ProbeInfo(lane, lane, 0.1, "service", "new") for lane in self._samples)
         run = Run(
             *(drill.name, drill.title, "inconclusive", "", "", self.now(), {}, "", ""),
-            lanes=lanes,
-            figures=tuple(self.figures(lane.name) for lane in lanes),
-            requirements=(*self.requirements, *omissions.list_requirements(self.omissions, ())),
+            lanes=tuple(map(_describe_probe, self._samples)),
+            figures=tuple(map(self.figures, self._samples)),
             remarks=tuple(self.notes),
+            recorded=DrillRecord(omissions=omissions.rate(self.omissions, ())),
+        )
+        record = RunRecord(
+            tuple(self._demands),
+            ending,
+            blocked=tuple(self.blocked_targets),
+            accepted=tuple(self.accepted_omissions),
+            services=service_record.complete(self),
+        )
+        # Only a test's own errors have a wait, and the host was busy during it.
+        is_busy = bool(self.expect_error and getattr(self.expect_error, "wait", None))
+        load = HostLoad(LoadLog(waits=[(0, 0), (1000, 1000)] if is_busy else ()))
+        measured = Measurements(
+            self._samples, _describe_probe, self.figures, 3, load, ClusterHistory()
         )
 
-        def keep(final: Run) -> None:
+        def keep(final: Run, _record: RunRecord) -> None:
             run_files.save(final, folder)
             Pages().write(final, {}, folder)
 
-        blocked = tuple(self.blocked_targets)
-        yield runner.Measured(run, folder, self._samples, ending, (), keep, blocked=blocked)
+        judged = JudgedRun(run_judge.judge_run(run, record, measured), record, measured)
+        yield runner.Measured(judged, folder, False, keep)
 
     def _begin_run(self) -> None:
         self._tenths = 0
@@ -335,10 +355,24 @@ class ScriptedCluster:
         self.blocked_targets: list[Any] = []
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
-        watched = SimpleNamespace(
-            add=self._watch, was_hit=lambda _: self.hit_by_drill, was_asked_for_target=False
+        self.accepted_omissions: Sequence[str] = ()
+        self._demands: list[CheckedDemand] = []
+        self.doubts: list[str] = []
+        self.services = Services(self, str)
+        self.services.add = self._add_service
+        self.services.watched = SimpleNamespace(
+            add=self._watch,
+            was_hit=lambda _: self.hit_by_drill,
+            was_asked_for_target=False,
+            hit_nodes=(),
+            explain_unknown_hits=dict,
         )
-        self.services = SimpleNamespace(watched=watched, add=self._add_service, must_be_hit=False)
+        self.probe_limits = SimpleNamespace(
+            notice_missed=lambda limits, since: None,
+            user_limits=[],
+            describe_conditions=lambda _: ProbeConditions(),
+        )
+        self.internal = SimpleNamespace(has_verified=True)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
             own_services=[],
@@ -346,9 +380,10 @@ class ScriptedCluster:
             stop=lambda: self.stopped_after.append(len(self.removed)),
             explain_missing_requests=lambda _: "",
             pod_node="",
-            recorder=SimpleNamespace(read=ClusterHistory),
-            cores=CpuLog(self.now, lambda: None, 2),
-            waits=SimpleNamespace(totals=(), throttled=()),
+            recorder=SimpleNamespace(read=ClusterHistory, shorten_node_name=str),
+            sample_filters={},
+            add_samples=lambda probe, samples: self._samples.update({probe.name: list(samples)}),
+            find_sampled_window=lambda: (0, self.now()),
         )
 
     def _feed_history(self, history: pod_history.PodHistory) -> None:
@@ -554,18 +589,18 @@ class ScriptedCluster:
         self.meanwhile()
         self._tell_of_pods()
         for _ in range(round(10 * seconds)):
-            for lane, samples in self._samples.items():
+            for lane in self._samples.keys() & self._probed.keys():
                 serves = self._serves(self._probed[lane]["metadata"]["name"])
                 result = ("ok",) if serves else ("failed", "", self.failure)
-                samples.append(Sample(self.now(), self.now() + 0.01, *result))
+                self._samples[lane].append(Sample(self.now(), self.now() + 0.01, *result))
             self._tenths += 1
 
     def baseline(self, seconds: float, **_: object) -> None:
-        self._samples.update({lane: [] for lane in self._probed})
+        self._samples.update({lane: [] for lane in ("api-read", *self._probed)})
         self.hold(seconds)
 
     def figures(self, lane: str) -> Any:
-        about = ProbeInfo(lane, lane, 0.1, "service", "new")
+        about = _describe_probe(lane)
         return outages.compute_figures(about, self._samples[lane], [(3, self.now())], self.now())
 
     def _watch(self, probe: Any, service: Item) -> None:
@@ -672,7 +707,7 @@ class ScriptedCluster:
             return ""
         return json.dumps(matches[0] if len(matches) == 1 else {"items": matches})
 
-    def expect_quietly(self, read: Callable, check: Callable, *, within: float, **_: float) -> Any:
+    def poll(self, read: Callable, check: Callable, *, within: float, **_: float) -> Any:
         deadline = self.now() + within
         while True:
             state = read()
@@ -690,13 +725,9 @@ class ScriptedCluster:
             self.hold(1)
             raise Unmet(f"not seen: {what}")
         try:
-            return self.expect_quietly(read, check, within=limits["within"])
+            return self.poll(read, check, within=limits["within"])
         except TimedOut as error:
             raise Unmet(f"{what}: {error.evidence[0]}") from error
-
-    def ask_for_excuse(self, wait: Wait | None) -> Excuse | None:
-        """Only a test's own errors have a wait, and the host was busy during it."""
-        return wait and Excuse("the cores were full", "busy")
 
     def read(self, read: Callable) -> Any:
         return read()
@@ -722,9 +753,26 @@ class ScriptedCluster:
         self.notes.append(text)
 
     omit = Lab.omit
+    add_omission = Lab.add_omission
+    accept = LabRecord.accept
+    has_default_limits = True
+    is_judged_broken = False
+
+    def end_set_up(self) -> None:
+        pass
+
+    def fact(self, name: str, value: object) -> None:
+        pass
+
+    def add_requirement(
+        self, requirement: Requirement, *_: object, error: Any = None, **__: object
+    ) -> None:
+        self.requirements.append(requirement)
+        waits = (error.wait,) if error and error.wait else ()
+        self._demands.append(CheckedDemand(requirement, waits))
 
     def require(self, text: str, ok: bool, measured: str) -> None:
-        self.requirements.append(Requirement(text, measured, ok))
+        self.add_requirement(Requirement(text, measured, ok))
 
     def say(self, text: str) -> None:
         self.messages.append(text)

@@ -48,9 +48,10 @@ class ShopApi:
         self, pods: list[dict[str, Any]], *policies: dict[str, Any], forbidden: str = ""
     ) -> None:
         self.objects = {"pods": pods, "networkpolicies": list(policies), "endpointslices": []}
+        self.objects["leases"] = []
         self.forbidden = forbidden
 
-    def items(self, path: str, labelSelector: str = "") -> list[dict[str, Any]]:
+    def items(self, path: str, labelSelector: str = "", **_: str) -> list[dict[str, Any]]:
         *_, namespace, kind = path.split("/")
         if kind in self.forbidden:
             raise ApiForbidden(f"no access to {path}")

@@ -4,10 +4,10 @@ import math
 import random
 from dataclasses import dataclass, field
 
-from kubedrill.drill.judge import timelines
-from kubedrill.drill.judge.timelines import Poll
 from kubedrill.drill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.drill.results.run import FaultSpan, ProbeInfo, Sample, Window
+from kubedrill.drill.run.recording import timelines
+from kubedrill.drill.run.recording.timelines import Poll
 
 SECONDS, EVERY = 400.0, 0.5
 CART = ProbeInfo("own-cart", "shop/cart", EVERY, "service", "new")

@@ -10,7 +10,6 @@ from kubedrill.apps.checkup.findings import (
     ALLOW_ANNOTATION,
     SEVERITIES,
     Culprit,
-    Disruption,
     Finding,
     Severity,
     list_annotated_rules,
@@ -20,6 +19,7 @@ from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.objects import FieldPath
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 
 # The disruptions with which a user can reproduce a finding: `checkup --prove` runs a drain, and
 # `measure` watches a rollout that the user starts.

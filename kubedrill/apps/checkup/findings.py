@@ -1,6 +1,5 @@
 """The findings of `checkup`: each is a problem with its patch, or the reason why it has none."""
 
-import enum
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -10,6 +9,7 @@ from kubedrill.cluster.kube.network import to_yaml
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import annotations_of
 from kubedrill.cluster.manifests.objects import FieldPath, Located
+from kubedrill.drill.results.disruption import Disruption
 
 # An annotation that lists the rules whose findings the user accepts (silences) for the object.
 ACCEPT_ANNOTATION = "kubedrill.io/accept"
@@ -24,18 +24,6 @@ Severity = Literal["error", "warning", "note"]
 SEVERITIES: tuple[Severity, ...] = ("error", "warning", "note")
 # An object, and the path of a field in it.
 Culprit = tuple[Object, FieldPath]
-
-
-class Disruption(enum.StrEnum):
-    """A kind of event during which clients may notice a finding."""
-
-    ROLLOUT = enum.auto()
-    DRAIN = enum.auto()
-    BLOCKED_DRAIN = enum.auto()  # a drain that does not end
-    NODE_LOSS = enum.auto()
-    ZONE_LOSS = enum.auto()
-    RELEASE = enum.auto()  # the step to another version, or back
-    OTHER = enum.auto()  # any other failure scenario in which pods move
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,11 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.apps.checkup.findings import ALLOW_ANNOTATION, Disruption, Finding
+from kubedrill.apps.checkup.findings import ALLOW_ANNOTATION, Finding
 from kubedrill.apps.checkup.rules import RULES
 from kubedrill.cluster.manifests.metadata import annotations_of
 from kubedrill.cluster.manifests.workloads import AUTOSCALERS, Inventory
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.system.terminal.console import several
 
 _MAX_WORKLOADS_SHOWN = 5

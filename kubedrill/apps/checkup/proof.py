@@ -118,7 +118,7 @@ class _DrainDrill:
         lab = self.lab
         workload = self._read_workload()
         self._choose_node(workload)  # raises before anything is installed, if no pod can be moved
-        probe = lab.internal.services.add(own_service.build_from_request(workload.request))
+        probe = lab.services.add(own_service.build_from_request(workload.request))
         hello_replicas = 2
         lab.apply(deployment("hello", hello_replicas), service("hello"))
         await_hello(lab, hello_replicas, within=300, every=1)

@@ -9,24 +9,20 @@ from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.apps.rehearsal.evidence import Evidence, Played
 from kubedrill.apps.rehearsal.install import adjustments, installation
 from kubedrill.apps.rehearsal.install.release import OldVersionCrashed
 from kubedrill.apps.rehearsal.install.site import Site, prepare_site
-from kubedrill.apps.rehearsal.judge import omitted, verdict
 from kubedrill.apps.rehearsal.plan import new_version, preview, rehearsal_plan
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.apps.rehearsal.play import player
+from kubedrill.apps.rehearsal.play import drill_player, player
 from kubedrill.apps.rehearsal.report import result_files
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.firewall import blocked_targets
-from kubedrill.cluster.twin.running import shape
-from kubedrill.drill.judge.findings import omissions
-from kubedrill.drill.judge.words import notes
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.running import conclusion
 from kubedrill.drill.run.running.pause import OnFailure
 from kubedrill.system import dry_run
 from kubedrill.system.terminal.console import Console
@@ -66,7 +62,7 @@ def rehearse(
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not runs_twice)
         fixed_result = None
-        if runs_twice and result.run.is_rehearsal:
+        if runs_twice and result.run.has_cells:
             console.say("the same events again, with the fixes")
             fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
@@ -112,30 +108,30 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         kept_installation = None
         if leave_in_place and installed:
             kept_installation = installation.keep_for_next_run(installed, result.run)
-        has_no_result = result.run.verdict == "inconclusive" and not result.run.is_rehearsal
+        has_no_result = result.run.verdict == "inconclusive" and not result.run.has_cells
         if run_plan.upgrade and has_no_result and not plan.settings.event:
             unplayed.append(_omit_release(result))
             continue
         results.append(result)
         is_main_run = run_plan is plan and drill is None
-        main_run_has_no_results = is_main_run and not result.run.is_rehearsal
+        main_run_has_no_results = is_main_run and not result.run.has_cells
         installation_failed = leave_in_place and not kept_installation
         if main_run_has_no_results or installation_failed:
             break  # the application does not even start
     return _merge_results(results, unplayed)
 
 
-def _omit_release(result: RehearsalResult) -> RunOmission:
+def _omit_release(result: RehearsalResult) -> Doubt:
     """Return the omission for a release that could not be played.
 
     It is exempt if the old version has crashed: the pull request that repairs it must pass.
     """
     name = new_version.RELEASE_OMISSION
     reason = result.run.bare_reason
-    targets = result.evidence.blocked
+    targets = result.record.blocked
     if targets:
-        return RunOmission("untested", name, f"{reason}; {blocked_targets.describe(targets)}")
-    return RunOmission("old-version" if result.old_version_crashed else "untested", name, reason)
+        return Doubt("untested", f"{reason}; {blocked_targets.describe(targets)}", name)
+    return Doubt("old-version" if result.old_version_crashed else "untested", reason, name)
 
 
 def _can_share_installation(site: Site, drills: Sequence[Scenario | None]) -> bool:
@@ -148,23 +144,12 @@ def _can_share_installation(site: Site, drills: Sequence[Scenario | None]) -> bo
 
 
 def _merge_results(
-    results: Sequence[RehearsalResult], unplayed: Sequence[RunOmission]
+    results: Sequence[RehearsalResult], unplayed: Sequence[Doubt]
 ) -> RehearsalResult:
     """Return the first result, judged together with the later ones. It gets all omissions."""
     first, *later = results
-    spared = omitted.list_spared([result.evidence for result in results])
-    run = omitted.add(first.run, [*unplayed, *spared])
-    later_outcomes = []
-    for result in later:
-        run = omitted.take_over(run, result.run)
-        rest = verdict.judge(omitted.remove(result.run), result.samples, result.evidence)
-        later_outcomes.append(verdict.summarize_run(rest))
-    evidence = replace(first.evidence, later_runs=tuple(later_outcomes))
-    run = verdict.judge(run, first.samples, evidence)
-    if all(result.run.is_rehearsal for result in results):
-        names = [name for name in evidence.limits.accepted_omissions if name not in shape.NAMES]
-        run = notes.add_notes(run, omissions.describe_unused(names, run.requirements))
-    return result_files.link_later_runs(replace(first, run=run, evidence=evidence), later)
+    whole = conclusion.conclude([result.judged for result in results], unplayed)
+    return result_files.link_later_runs(replace(first, run=whole.run, record=whole.record), later)
 
 
 def _install_play_and_judge(
@@ -186,24 +171,26 @@ def _install_play_and_judge(
     Returns:
         The result, and the installation; None instead if the application did not start.
     """
-    played = Played()
     installed = None
-    more_samples: player.MoreSamples = {}
     old_version_crashed = False
 
-    def body(lab: Lab) -> None:
-        nonlocal plan, installed, played, more_samples, old_version_crashed
+    def body(lab: Lab) -> object:
+        nonlocal installed, old_version_crashed
+        lab.record.accept(plan.accepted_omissions)
         try:
             with (
-                player.prepare_drill(lab, plan, drill, is_borrowed=site.is_borrowed),
+                drill_player.prepare_rehearsal(lab, drill, is_borrowed=site.is_borrowed),
                 installation.install(
                     lab, plan, site, kept, leave_in_place=leave_in_place
                 ) as installed,  # 2. install
             ):
-                plan = installed.plan
-                played, more_samples = player.play(lab, installed, drill)  # 3. play
-                if drill is None and not leave_in_place:
+                player.declare_cluster(lab, installed)
+                if drill:  # 3. play
+                    return drill_player.play(lab, installed, drill, column=drill.name)
+                player.play(lab, installed)
+                if not leave_in_place:
                     adjustments.begin_clean_up(lab)
+                return None
         except OldVersionCrashed:
             old_version_crashed = True
             raise
@@ -213,8 +200,7 @@ def _install_play_and_judge(
         drill, deletes_cluster=leave_in_place and is_last and not site.kept
     )
     is_temporary = not (site.kept or site.is_borrowed)
-    # `measure` calls `body`, which fills in the variables above. It records an error of `body` in
-    # `measured.ending`.
+    # `measure` calls `body`, which fills in the variables above, and judges the run (4).
     with site.measure(
         scenario,
         site.cluster,
@@ -222,20 +208,11 @@ def _install_play_and_judge(
         parts=parts,
         is_cluster_temporary=is_temporary,
         on_failure=site.on_failure,
+        holder="a rehearsal",
     ) as measured:
-        measured = player.add_samples(measured, more_samples)
-        evidence = Evidence(
-            plan.rows.all,
-            plan.limits,
-            plan.advice,
-            played,
-            measured.ending,
-            measured.doubts,
-            pass_doubts=measured.pass_doubts,
-            blocked=measured.blocked,
-        )
-        run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
-        result = result_files.save_run(measured, run, evidence, site.console)  # 5. report
-        if measured.ending.is_interrupted:
+        judged = measured.judged
+        measured.keep(judged.run, judged.record)  # 5. report
+        if measured.is_interrupted:
             site.console.line(f"report: {measured.directory / 'index.html'}")
+    result = RehearsalResult(judged.run, judged.record, judged.measurements, measured.directory)
     return replace(result, old_version_crashed=old_version_crashed), installed

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.apps.checkup import blind_spots, formats, live, placement, proof, rules, scope, state
-from kubedrill.apps.checkup.findings import Disruption, Finding, describe_held_back
+from kubedrill.apps.checkup.findings import Finding, describe_held_back
 from kubedrill.apps.checkup.fixes import patch_file
 from kubedrill.apps.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
@@ -17,6 +17,7 @@ from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.access.kubeconfig import PREFIX
 from kubedrill.cluster.kube.access.login import Login
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.drill.results.outcomes import EXIT_STATUS
 from kubedrill.drill.run import Scenario, runner
 from kubedrill.drill.run.output.result_screen import cluster_flags

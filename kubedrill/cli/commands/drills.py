@@ -14,10 +14,10 @@ from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import changes, formatting, site, trends
 from kubedrill.drill.report.index import write_index
 from kubedrill.drill.results import history, run_directories, run_files
-from kubedrill.drill.results.run import Run
 from kubedrill.system import dry_run, live_line, paths
 from kubedrill.system.errors import NotFound
 from kubedrill.system.terminal.console import Console
+lazy from kubedrill.drill.run import rejudge
 
 # A glob for the date and time with which the name of a run's directory begins.
 _TIMESTAMP_GLOB = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
@@ -55,7 +55,7 @@ def _choose_run(console: Console, drill: str, *, again: bool) -> Path:
     directory = _find_newest_report(console, paths.state() / "runs", drill)
     if again:
         dry_run.stop_before_change(f"judge {directory} again, and replace its report")
-        old_run, new_run = _judge_again(directory)
+        old_run, new_run = rejudge.rejudge(directory)
         change = f"was {old_run.verdict}, is {new_run.verdict}"
         reason = sentences.describe_verdict(new_run)
         console.line(f"{new_run.drill} of {new_run.started}: {change}: {reason}")
@@ -99,20 +99,6 @@ def _build_no_report_error(runs: Path, drill: str) -> NotFound:
     if drill and drill_names:
         problem += did_you_mean(drill, sorted(drill_names))
     return NotFound(problem, todo=["run a drill first: kubedrill scenario NAME"])
-
-
-def _judge_again(directory: Path) -> tuple[Run, Run]:
-    """Judge a saved run again with this version's rules, and return the old and the new run.
-
-    The run is either a drill, or a rehearsal, which saves other evidence.
-    """
-    # Imported late, since they import the probes, and all rules of `checkup`.
-    from kubedrill.apps.rehearsal.report import again
-    from kubedrill.drill.run.rejudge import rejudge
-
-    if again.has_evidence(directory):
-        return again.judge_again(directory)
-    return rejudge(directory)
 
 
 def publish(console: Console) -> None:

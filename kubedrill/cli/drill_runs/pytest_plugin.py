@@ -240,10 +240,10 @@ class DrillItem(pytest.Item):
         self, drill: Scenario, cluster: Cluster, parts: Parts | None = None
     ) -> tuple[Run, Path]:
         """Run a drill, and return the run and its directory."""
-        from kubedrill.cluster.twin.running import shape
         from kubedrill.drill.faults import user_data
         from kubedrill.drill.run import extension, runner, settings
         from kubedrill.drill.run.safeguards import consent
+        from kubedrill.drill.run.twins import shape
 
         request = self.request
         # Skip the cleanup if the cluster is deleted or restored right after this drill anyway.

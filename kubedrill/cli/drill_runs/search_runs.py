@@ -169,7 +169,7 @@ class ClusterSearch:
                 self._console.say(f"the drill that repeats the failure was not saved: {error}")
         run = conclusion.build_run(result, advice)
         try:
-            conclusion.save(run, directory)
+            run = conclusion.save(run, directory)
         except OSError as error:
             # The old page may be that of a round that has passed, in a search that has not.
             if run.verdict != "failed":

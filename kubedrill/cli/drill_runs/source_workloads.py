@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from kubedrill.apps.checkup import live, prediction
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.checkup.prediction import WorkloadPrediction
 from kubedrill.cluster.kube.access.login import Login
 from kubedrill.drill.results import run_files
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.drill.results.outcomes import DrillOutcome
 from kubedrill.production.shared.rights import Kubectl
 from kubedrill.system import live_line

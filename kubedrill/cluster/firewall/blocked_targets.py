@@ -43,15 +43,6 @@ def format_flags(names: Sequence[str]) -> str:
 
 def describe(targets: Sequence[BlockedTarget]) -> str:
     """Name each target, and the flags that would open them."""
-    return _describe(", ".join(map(str, targets)), targets)
-
-
-def describe_briefly(targets: Sequence[BlockedTarget]) -> str:
-    """Like `describe`, but short enough for a verdict."""
-    names = join_first([str(target) for target in targets], _MAX_NAMED)
-    return _describe(names, targets[:_MAX_NAMED])
-
-
-def _describe(names: str, targets: Sequence[BlockedTarget]) -> str:
-    flags = format_flags([str(target) for target in targets])
-    return f"the firewall blocked {names}; if the test may use that, add {flags}"
+    names = [str(target) for target in targets]
+    flags = format_flags(names)
+    return f"the firewall blocked {', '.join(names)}; if the test may use that, add {flags}"

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from kubedrill.cluster.config.node_grace import NODE_GRACE
 from kubedrill.cluster.config.quantities import parse_duration
 from kubedrill.cluster.kube.client import ApiUnavailable, Kube
 
@@ -54,7 +55,7 @@ class Timers:
     scheduler: Election = Election()
     etcd_timeout: float = 1
     heartbeat: float = 10
-    node_grace: float = 50
+    node_grace: float = NODE_GRACE
     node_monitor: float = 5
     toleration: float = 300
 

@@ -9,12 +9,10 @@ import math
 from typing import Any
 
 from kubedrill.cluster.config import versions
+from kubedrill.cluster.config.node_grace import NODE_GRACE
 from kubedrill.cluster.config.quantities import parse_duration
 from kubedrill.cluster.nodes import speed
 
-# Seconds without a heartbeat after which the controller manager marks a node NotReady (the default
-# of its --node-monitor-grace-period).
-NODE_GRACE = 50
 # kubeadm's default for `kubernetesAPICall`, in seconds.
 _API_CALL_SECONDS = 60
 

@@ -10,10 +10,11 @@ A run only fills a record (`record.py`), and `run_judge.py` makes the verdict of
   the observed state of the cluster explains.
 - `limits.py` compares a figure with its limit, and `requirements.py` stores the result as a
   `Requirement`.
-- `verdict.py` derives the verdict from the requirements, and `words/` puts it into sentences.
+- `services/` makes the requirements on the user's Services, and groups them into cells.
+- `run_doubts.py` lists what cannot count. `verdict.py` derives the verdict from requirements and
+  doubts, and `words/` puts it into sentences.
 
-An "excuse" is a reason outside the cluster, such as an overloaded host, that makes a missed
-requirement undecided. A "proven" failure, such as a lost write, cannot be excused. A request is
+A "proven" failure, such as a lost write, cannot be excused. A request is
 "skipped" if it was due but never sent, as happens on a busy host. Moments are in seconds since the
 start of the run.
 """

@@ -9,6 +9,8 @@ from kubedrill.drill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.drill.results.run import Window
 
 DNS_PROBE = "pod-dns"
+# Single lookups can be lost whenever a pod of CoreDNS ends, and clients repeat those.
+DNS_OUTAGE_SECONDS = 3
 # Seconds in which kube-proxy follows a change of a pod, and in which the API reports one.
 _LAG_SECONDS = 2
 

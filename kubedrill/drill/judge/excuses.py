@@ -1,14 +1,11 @@
-"""Decide whether the host may have caused a wait to run out. `limits.py` does so for requests.
-
-docs/start/verdicts.md has a row for each rule.
-"""
+"""Decide whether the host may have caused a wait to run out. `limits.py` does so for requests."""
 
 import re
 from collections.abc import Iterable
 
 from kubedrill.drill.judge import failures, outages
-from kubedrill.drill.judge.load import Excuse, Wait
-from kubedrill.drill.judge.record import Measurements
+from kubedrill.drill.judge.measurements import Measurements
+from kubedrill.drill.results.doubts import Doubt, Wait
 from kubedrill.drill.results.run import ClusterEvent
 
 # For so long the API must have refused writes.
@@ -21,7 +18,7 @@ _LASTING_ERROR = re.compile(
 _ENDS_OF_A_START = ("pod-ready", "pod-ready-unprobed", "pod-deleted", "pod-evicted", "pod-gone")
 
 
-def excuse_waits(waits: Iterable[Wait | None], measured: Measurements) -> Excuse | None:
+def excuse_waits(waits: Iterable[Wait | None], measured: Measurements) -> Doubt | None:
     """Return why the host may have caused one of these delays; None if it caused none."""
     for wait in filter(None, waits):
         excuse = measured.load.excuse(wait)

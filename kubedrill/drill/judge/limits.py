@@ -8,23 +8,23 @@ limit into an undecided one, but never into a pass.
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from enum import StrEnum
 from itertools import groupby
 
 from kubedrill.drill.judge import failures, outages, recoveries
-from kubedrill.drill.judge.load import Excuse, HostLoad
+from kubedrill.drill.judge.load import HostLoad
 from kubedrill.drill.judge.measurement import Measurement, State
 from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS, count_failed, is_within
 from kubedrill.drill.judge.quorum import Explanation
 from kubedrill.drill.judge.recoveries import SUCCESSES_NEEDED, Period
-from kubedrill.drill.results.run import Cause, Gap, ProbeInfo, Sample, Window
+from kubedrill.drill.results.doubts import Cause, Doubt, DoubtKind
+from kubedrill.drill.results.run import Gap, ProbeInfo, Sample, Window
 
 # The kinds of limits.
 DOWNTIME = "downtime"  # the longest outage, in seconds
 FAILURES = "failures"  # the percentage of failed requests
 LATENCY = "latency"  # the p99 of latency, in seconds
 RECOVERY_TIME = "recovery-time"  # the seconds from a fault until requests stop failing
-# The seconds in which a series of good requests must begin. Requests may fail again later.
+# The seconds in which a series of good requests must begin. A few may fail again later.
 RECOVERY = "recovery"
 # A value for `RequestLimit.at_most` that means: the requests need not recover at all.
 NO_RECOVERY_NEEDED = 1e9
@@ -43,25 +43,6 @@ _LAST_SECONDS = 1.0
 _CATCHING_UP_SECONDS = 5.0
 _BACK_OFF_FACTOR = 2
 _API_READS = ProbeInfo(name="api-read", title="", interval=0, kind="read", connection="new")
-
-
-class Doubt(StrEnum):
-    """Why the evidence does not decide."""
-
-    BUSY = "busy"
-    SLOW_NODES = "slow-nodes"
-    LATE = "late"  # for a while, no request was sent
-    FEW = "few"
-    CHANCE = "chance"  # a few requests in a row may all have gone to dead pods
-    CLOSE = "close"  # the limit is between the bounds
-    EARLIER = "earlier"  # an outage from before went on
-    UNFINISHED = "unfinished"  # the fault ended before a recovery was seen
-    NOT_MEASURED = "not-measured"
-    NOT_HIT = "not-hit"  # the limit was met only because the fault missed the Service
-    NO_ROOM = "no-room"
-    UNWATCHED = "unwatched"
-    STOPPING = "stopping"  # a pod had not ended yet
-    API_LOST = "api-lost"  # pods may have waited for an API server that died with their node
 
 
 @dataclass(frozen=True)
@@ -140,8 +121,7 @@ class LimitResult:
     Args:
         figure: in the limit's unit. If no outage is allowed, its bounds count failed requests.
         sent: the requests that count. `failed` of them failed.
-        unseen_seconds: the seconds without a request or, for Doubt.EARLIER, those of the earlier
-            outage.
+        unseen_seconds: the seconds without a request or, for EARLIER, those of the earlier outage.
         explanation: the state of the cluster that explains a missed limit.
         is_explained: whether the failures that the cluster's state explains suffice to miss it.
     """
@@ -150,10 +130,10 @@ class LimitResult:
     figure: Measurement
     sent: int
     failed: int
-    doubt: Doubt | None = None
+    doubt: DoubtKind | None = None
     unseen_seconds: float = 0
     cause: Cause = ""
-    excuse: Excuse | None = None
+    excuse: Doubt | None = None
     explanation: str = ""
     is_explained: bool = False
 
@@ -227,11 +207,14 @@ def _judge_as_on_idle_host(
     return judge_observed(limit, observed, sampling)
 
 
-def _blame_load(sent: Sequence[Sample], sampling: Sampling) -> Excuse:
+def _blame_load(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
     """Name what used the CPUs during the excused requests, or else during all requests."""
     excused_samples = [sample for sample in sent if is_excused(sample, sampling)]
     windows = [_find_excusing_window(sample, sampling) for sample in excused_samples or sent]
-    return sampling.load.blame(windows)
+    kind = DoubtKind.STARVED if excused_samples else DoubtKind.DELAYED
+    if not all(failures.is_timeout(sampling.probe, sample) for sample in excused_samples):
+        kind = DoubtKind.MISROUTED
+    return sampling.load.blame(kind, windows)
 
 
 def _find_excusing_window(sample: Sample, sampling: Sampling) -> Window:
@@ -242,11 +225,12 @@ def _find_excusing_window(sample: Sample, sampling: Sampling) -> Window:
     return sample.start, sample.end
 
 
-def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:
+def excuse_result(result: LimitResult, at_least: float, excuse: Doubt) -> LimitResult:
     """Return a copy of a result with an excuse, and with its lower bound reduced to `at_least`."""
-    doubt = Doubt.BUSY if excuse.cause == "busy" else Doubt.SLOW_NODES
     figure = replace(result.figure, at_least=at_least)
-    return replace(result, figure=figure, doubt=doubt, cause=excuse.cause, excuse=excuse)
+    return replace(
+        result, figure=figure, doubt=DoubtKind(excuse.kind), cause=excuse.cause, excuse=excuse
+    )
 
 
 def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
@@ -255,13 +239,13 @@ def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) 
     if result.state != "undecided":
         return replace(result, doubt=None, unseen_seconds=0)
     # These doubts are the fault of a busy host if requests were sparse, late or skipped.
-    lacks_precision = result.doubt in (Doubt.CHANCE, Doubt.CLOSE, Doubt.UNFINISHED)
+    lacks_precision = result.doubt in (DoubtKind.CHANCE, DoubtKind.CLOSE, DoubtKind.UNFINISHED)
     is_busy = lacks_precision and (
         sampling.is_seldom or result.unseen_seconds > 0 or bool(observed.skipped)
     )
-    if observed.pauses and result.doubt is not Doubt.EARLIER:
+    if observed.pauses and result.doubt is not DoubtKind.EARLIER:
         longest = max(end - start for start, end in observed.pauses)
-        result = replace(result, doubt=Doubt.LATE, unseen_seconds=longest)
+        result = replace(result, doubt=DoubtKind.LATE, unseen_seconds=longest)
         is_busy = not observed.has_died
     return replace(result, cause="busy" if is_busy else "other")
 
@@ -397,10 +381,10 @@ def _has_probe_died(samples: Sequence[Sample], pauses: Sequence[Window]) -> bool
 
 
 def _build_result(
-    limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: Doubt
+    limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: DoubtKind
 ) -> LimitResult:
     """Return the result for a figure. With too few requests, the figure has no bounds."""
-    if doubt is Doubt.FEW:
+    if doubt is DoubtKind.FEW:
         figure = Measurement(figure.value, 0, math.inf)
     return LimitResult(limit, figure, len(sent), count_failed(sent), doubt)
 
@@ -418,7 +402,7 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
         # An outage that began before the window does not count against it, provided it ends soon.
         unseen_seconds = max((gap.longest - gap.silent for gap in gaps), default=0.0)
         has_earlier_outage = unseen_seconds > sampling.max_pause and failed_count == 0
-        doubt = Doubt.EARLIER if has_earlier_outage else Doubt.LATE
+        doubt = DoubtKind.EARLIER if has_earlier_outage else DoubtKind.LATE
         may_hide_failures = bool(observed.pauses) or has_earlier_outage
         max_failed_count = math.inf if may_hide_failures else failed_count
         figure = Measurement(figure.value, at_least=failed_count, at_most=max_failed_count)
@@ -426,7 +410,7 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
     window_start, _ = observed.window
     if observed.total_count < min_requests or window_start >= sampling.until:
         figure = replace(figure, at_most=math.inf)
-        doubt = Doubt.FEW
+        doubt = DoubtKind.FEW
     return LimitResult(limit, figure, len(observed.sent), failed_count, doubt, unseen_seconds)
 
 
@@ -438,22 +422,22 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
     return is_inside and gap.bad is not None and gap.bad < sampling.in_a_row
 
 
-def _choose_outage_doubt(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
+def _choose_outage_doubt(limit: float, gaps: Sequence[Gap]) -> tuple[DoubtKind, float]:
     """Return why an outage would be undecided, and by how many seconds requests were late.
 
     The seconds are 0 if punctual requests would not have decided it either.
     """
     # The caller ignored a gap that is certainly too long, so that gap may be chance.
     if any(gap.shortest > limit for gap in gaps):
-        return Doubt.CHANCE, 0
+        return DoubtKind.CHANCE, 0
     too_long = [gap for gap in gaps if gap.longest > limit]
     # Had the due requests been sent, each bound could be `gap.silent` tighter.
     is_close_anyway = any(
         gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long
     )
     if is_close_anyway:
-        return Doubt.CLOSE, 0
-    return Doubt.CLOSE, max((gap.silent for gap in too_long), default=0)
+        return DoubtKind.CLOSE, 0
+    return DoubtKind.CLOSE, max((gap.silent for gap in too_long), default=0)
 
 
 def _measure_failed_percentage(
@@ -492,9 +476,9 @@ def _has_failed_at_once(sample: Sample) -> bool:
     return sample.outcome == "failed" and failures.kind_of(sample) != failures.TIMEOUT
 
 
-def _choose_share_doubt(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
+def _choose_share_doubt(sent: Sequence[Sample], sampling: Sampling) -> DoubtKind:
     min_requests = 1 if sampling.is_slow else MIN_REQUESTS_FOR_SHARE
-    return Doubt.FEW if len(sent) < min_requests else Doubt.CLOSE
+    return DoubtKind.FEW if len(sent) < min_requests else DoubtKind.CLOSE
 
 
 def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
@@ -502,7 +486,7 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     sent = observed.sent
     start, end = observed.window
     if not sent:
-        return _build_result(limit, sent, Measurement.exact(0), Doubt.FEW)
+        return _build_result(limit, sent, Measurement.exact(0), DoubtKind.FEW)
     period = Period(start, end, in_place=start, after="failure", is_settled=sampling.is_settled)
     if limit.fault_in_place is not None:
         period = replace(period, in_place=limit.fault_in_place, after="fault")
@@ -511,7 +495,7 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     # Without a fault, there may be several bursts of failures. Report only the longest.
     if longest and longest.after == "failure":
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
-    doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
+    doubt = DoubtKind.UNFINISHED if figure.at_most == math.inf else DoubtKind.CLOSE
     return _build_result(limit, sent, figure, doubt)
 
 
@@ -526,14 +510,23 @@ def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling)
         has_series = _has_good_series(outages.sort_by_start([*sent, *sampling.others]), deadline)
     fails_late = any(sample.start >= deadline for sample in outages.select_failed(sent))
     succeeds_late = any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
-    is_missing = not has_series and fails_late
-    may_be_missing = not has_series and (fails_late or not succeeds_late)
+    is_missing = (not has_series and fails_late) or _goes_on_failing(sent, deadline, limit.at_most)
+    may_be_missing = is_missing or not (has_series or succeeds_late)
     figure = Measurement(
         value=int(is_missing),
         at_least=int(is_missing),
         at_most=int(may_be_missing) + len(observed.pauses),
     )
-    return LimitResult(limit, figure, len(sent), count_failed(sent), Doubt.FEW)
+    return LimitResult(limit, figure, len(sent), count_failed(sent), DoubtKind.FEW)
+
+
+def _goes_on_failing(requests: Sequence[Sample], deadline: float, seconds: float) -> bool:
+    """Return whether requests failed again and again after the deadline, for over some seconds.
+
+    If only every tenth request goes to a dead pod, good series come by chance.
+    """
+    times = [sample.start for sample in outages.select_failed(requests) if sample.start >= deadline]
+    return len(times) >= MIN_REQUESTS and times[-1] - times[0] > seconds
 
 
 def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:

@@ -11,7 +11,8 @@ from itertools import pairwise
 
 from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.cpu import CpuTime
-from kubedrill.drill.results.run import Cause, Overload, Window
+from kubedrill.drill.results.doubts import Doubt, DoubtKind, Overload, Wait
+from kubedrill.drill.results.run import Window
 
 # Waiting for a core explains a timeout if the wait took this share of the time. A response that
 # needs more than the remainder on an idle host is nearly too slow anyway.
@@ -34,33 +35,6 @@ ADVICE: dict[Overload, str] = {
 }
 # A cumulative counter: pairs of a time in the run, and the total seconds counted up to that time.
 Totals = Sequence[tuple[float, float]]
-
-
-@dataclass(frozen=True)
-class Wait:
-    """A time in which a run waited for something that came too late, or never.
-
-    Args:
-        limit: the seconds that it was allowed to take, if it came at `end`; 0 if it never came.
-        workloads: NAMESPACE/NAME of the workloads or pods that were awaited, if that is known.
-    """
-
-    start: float
-    end: float
-    limit: float = 0
-    workloads: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
-class Excuse:
-    """Why something else than the cluster may have caused a delay or an error."""
-
-    reason: str
-    cause: Cause
-    overload: Overload = ""
-
-    def __str__(self) -> str:
-        return self.reason
 
 
 @dataclass(frozen=True)
@@ -118,7 +92,7 @@ class HostLoad:
         start, end = window
         return end > start and self.measure_wait(window) >= _EXPLAINING_SHARE * (end - start)
 
-    def excuse(self, wait: Wait) -> Excuse | None:
+    def excuse(self, wait: Wait) -> Doubt | None:
         """Return why the host may have delayed an awaited state; None if it cannot have."""
         slow_nodes_excuse = self.excuse_slow_nodes()
         if slow_nodes_excuse:
@@ -127,18 +101,17 @@ class HostLoad:
         if wait.limit:
             late_by = wait.end - wait.start - wait.limit
             is_explained = self.measure_wait(window) >= late_by > 0
-        else:
-            is_explained = self.explains(window)
-        return self.blame([window]) if is_explained else None
+            return self.blame(DoubtKind.DELAYED, [window]) if is_explained else None
+        return self.blame(DoubtKind.STARVED, [window]) if self.explains(window) else None
 
-    def excuse_slow_nodes(self) -> Excuse | None:
+    def excuse_slow_nodes(self) -> Doubt | None:
         """Return the excuse of nodes that are slower than real hardware; None if they are not."""
         if self.log.slowdown == 1:
             return None
         slower = f"nodes are {self.log.slowdown:g} times slower than real hardware"
-        return Excuse(f"{slower}, too slow for a verdict on this", "other")
+        return Doubt(DoubtKind.SLOW_NODES, f"{slower}, too slow for a verdict on this")
 
-    def blame(self, windows: Sequence[Window]) -> Excuse:
+    def blame(self, kind: DoubtKind, windows: Sequence[Window]) -> Doubt:
         """Return an excuse that names what used the cores during these windows."""
         overload: Overload = "nodes"
         seconds = sum(end - start for start, end in windows)
@@ -151,7 +124,7 @@ class HostLoad:
             overload = "others"
         elif idle_seconds > _BLAMED_SHARE * seconds:
             overload = "bursts"
-        return Excuse(f"{_OVERLOAD_WORDS[overload]}: {cpu.TOO_BUSY}", "busy", overload)
+        return Doubt(kind, f"{_OVERLOAD_WORDS[overload]}: {cpu.TOO_BUSY}", overload=overload)
 
 
 def _append_reading(totals: list[tuple[float, float]], time: float, seconds: float) -> None:

@@ -3,15 +3,16 @@
 The field names are a stored format. No value in here depends on the load of the host.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.drill.judge.limits import RequestLimit
-from kubedrill.drill.judge.load import HostLoad, Wait
-from kubedrill.drill.judge.quorum import Explanation
-from kubedrill.drill.judge.verdict import Ending, RunDoubt
-from kubedrill.drill.results.observed import ClusterHistory
-from kubedrill.drill.results.run import ClusterEvent, ProbeFigures, ProbeInfo, Requirement, Sample
+from kubedrill.drill.judge.measurements import ProbeConditions
+from kubedrill.drill.judge.services.record import ServicesRecord
+from kubedrill.drill.judge.verdict import Ending
+from kubedrill.drill.results.doubts import Cause, Doubt, Wait
+from kubedrill.drill.results.run import Cell, Requirement, Verdict
 
 
 @dataclass(frozen=True)
@@ -35,10 +36,6 @@ class LimitDemand:
         in_a_row: the number of consecutive failed requests that prove an outage.
         counts_failures: report a limit of 0 s as a number of failed requests.
         shutdown_seconds: how long the probe's pods are known to keep serving after their eviction.
-        traced: the periods whose failures the drill has traced to the cluster.
-        needs_names: whether the requests depend on CoreDNS, whose lookups were sampled.
-        why_untested: why the samples say nothing of this limit; '' if they do.
-        why_unsampled: why the probe sent no requests for a while; '' if no reason is known.
     """
 
     probe: str
@@ -47,41 +44,48 @@ class LimitDemand:
     in_a_row: int = 0
     counts_failures: bool = False
     shutdown_seconds: float = 0
-    traced: tuple[Explanation, ...] = ()
-    needs_names: bool = False
-    why_untested: str = ""
-    why_unsampled: str = ""
+    conditions: ProbeConditions = field(default_factory=ProbeConditions)
 
 
 Demand = CheckedDemand | LimitDemand
 
 
 @dataclass(frozen=True)
+class RunOutcome:
+    """What one run adds to the report of another. The fields are copies of those of `Run`.
+
+    Args:
+        controllers: by drill, the requirements on the user's Kubernetes controllers.
+    """
+
+    verdict: Verdict
+    cause: Cause
+    reason: str
+    cells: tuple[Cell, ...] = ()
+    by_cells: bool = False
+    left_out: Mapping[str, str] = field(default_factory=dict)
+    controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
+    blocked: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
 class RunRecord:
-    """All that the judge is told of a run, apart from its `Measurements`.
+    """All that the judge is told of a run, apart from its omissions and its `Measurements`.
 
     Args:
         ending: as the drill's function ended, without an excuse.
-        blocked: the doubt that the firewall casts, if it has blocked something.
+        blocked: the servers from which the firewall has kept the user's application.
         survived: the waits of the drill's own code that ran out, after which it went on. Such a
             doubt counts only if the host explains its wait.
+        accepted: the names of the omissions that the user accepts.
+        other_runs: further runs on the same application, whose verdicts count, too.
     """
 
     demands: tuple[Demand, ...] = ()
     ending: Ending = field(default_factory=Ending)
-    doubts: tuple[RunDoubt, ...] = ()
-    blocked: RunDoubt | None = None
-    survived: tuple[RunDoubt, ...] = ()
-
-
-@dataclass(frozen=True)
-class Measurements:
-    """What was measured in a run, or in the part of it that has passed."""
-
-    samples: Mapping[str, Sequence[Sample]]
-    find_probe: Callable[[str], ProbeInfo]
-    find_figures: Callable[[str], ProbeFigures]
-    first_fault: float
-    load: HostLoad
-    history: ClusterHistory
-    events: Sequence[ClusterEvent] = ()
+    doubts: tuple[Doubt, ...] = ()
+    blocked: tuple[BlockedTarget, ...] = ()
+    survived: tuple[Doubt, ...] = ()
+    accepted: tuple[str, ...] = ()
+    services: ServicesRecord = field(default_factory=ServicesRecord)
+    other_runs: tuple[RunOutcome, ...] = ()

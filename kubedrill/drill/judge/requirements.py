@@ -4,7 +4,7 @@ Most functions here build one kind of requirement, and are named after its condi
 """
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, replace
 from itertools import combinations
 from typing import Any
@@ -13,20 +13,18 @@ from kubedrill.drill.judge import limits, outages
 from kubedrill.drill.judge.limits import (
     FAILURES,
     LATENCY,
-    MIN_REQUESTS,
     RECOVERY,
     RECOVERY_TIME,
     LimitResult,
     RequestLimit,
     Sampling,
 )
-from kubedrill.drill.judge.load import Excuse
 from kubedrill.drill.judge.measurement import Measurement, from_stored
 from kubedrill.drill.judge.words import limit_words, phrases
 from kubedrill.drill.judge.writes import WritesCheck
+from kubedrill.drill.results.doubts import Cause, Doubt
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import (
-    Cause,
     Expectation,
     ProbeFigures,
     ProbeInfo,
@@ -37,10 +35,6 @@ from kubedrill.drill.results.run import (
 
 # Kinds of requirements on the requests of one probe.
 REQUEST_KINDS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME, RECOVERY)
-# Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and
-# the run cannot pass.
-AWAKE = "awake"
-ANSWERED = "answered"
 # The kind of the requirement that the user's maintenance procedure leaves the cluster intact.
 CLUSTER_INTACT = "whole"
 # The kind of the requirement that stands for the `Unmet` with which a drill ended.
@@ -132,7 +126,7 @@ def mark_untested(requirement: Requirement, why_untested: str, why_unsampled: st
     return requirement
 
 
-def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
+def with_excuse(requirement: Requirement, excuse: Doubt | None) -> Requirement:
     """Return a missed requirement as undecided if the host has an excuse.
 
     A proven one stays missed.
@@ -141,7 +135,7 @@ def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
         return requirement
     if excuse.overload:
         requirement = replace(requirement, found={**requirement.found, "overload": excuse.overload})
-    return mark_undecided(requirement, excuse.reason, excuse.cause)
+    return mark_undecided(requirement, excuse.text, excuse.cause)
 
 
 def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requirement:
@@ -244,45 +238,6 @@ def missed_expectation(error: str, expected: Expectation | None = None) -> Requi
     values = {"what": expected.what, "limit": expected.within} if expected else {}
     rule = {"kind": EXPECTATION}
     return Requirement("what the drill expects happens", error, False, rule, found=values)
-
-
-def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
-    """Return an undecided requirement if the host slept during the run, which expires leases.
-
-    Args:
-        sleeps: for each sleep, when it ended and how many seconds it lasted.
-    """
-    if not sleeps:
-        return None
-    clauses = [
-        f"slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps
-    ]
-    return Requirement(
-        text="the host stays awake",
-        measured="; ".join(f"it {clause}" for clause in clauses),
-        ok=False,
-        rule={"kind": AWAKE},
-        undecided="other",
-        found={"sleeps": clauses},
-    )
-
-
-def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
-    """Return an undecided requirement if a probe never got a good response.
-
-    The keys are titles of probes.
-    """
-    dead = [title for title, probe in probes.items() if MIN_REQUESTS <= probe.samples == probe.bad]
-    if not dead:
-        return None
-    return Requirement(
-        text="every probe gets a response",
-        measured=f"never, from beginning to end: {', '.join(dead)}",
-        ok=False,
-        rule={"kind": ANSWERED},
-        undecided="other",
-        found={"titles": dead},
-    )
 
 
 def describe_undecided(requirements: Iterable[Requirement]) -> list[str]:

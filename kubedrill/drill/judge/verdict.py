@@ -4,14 +4,11 @@ A doubt *voids* the missed requirements that depend on it, which makes them unde
 failure is never voided.
 """
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
 
-from kubedrill.drill.judge.load import Excuse, Wait
 from kubedrill.drill.judge.requirements import (
-    ANSWERED,
-    AWAKE,
     EXPECTATION,
     describe_undecided,
     is_explained_by_state,
@@ -19,10 +16,23 @@ from kubedrill.drill.judge.requirements import (
     mark_undecided,
     missed_expectation,
 )
-from kubedrill.drill.results.run import Cause, Expectation, Overload, Requirement, Verdict
+from kubedrill.drill.results.doubts import (
+    ANY_PROBE,
+    EVERYTHING,
+    NOTHING,
+    SAMPLES,
+    Cause,
+    Doubt,
+    DoubtKind,
+    Effect,
+    Overload,
+    Wait,
+)
+from kubedrill.drill.results.run import Expectation, Requirement, Verdict
 from kubedrill.system.terminal.console import several
 
-VoidedPart = Literal["all", "samples", "unexplained", "nothing"]
+# These come first in a reason: they are likely to have caused all else.
+_FLAWS_OF_THE_RUN = (DoubtKind.ASLEEP, DoubtKind.UNANSWERED)
 
 
 class DrillStop(Exception):
@@ -72,95 +82,51 @@ class Ending:
 
     Args:
         error: why the function stopped early; '' if it ran to its end.
-        untrustworthy: whether `error` says nothing about the cluster.
+        doubt: the same as a doubt, if `error` says nothing about the cluster.
         late: whether `error` is an undo that only exceeded its time limit.
-        cause: 'busy' once the judge has found that an overloaded host explains the error.
-        spoils: which missed requirements an untrustworthy error voids. A failed precondition voids
-            all. An unexpected error voids those based on probes, or none if sampling had ended.
-            An excused wait leaves out those that the cluster's own state explains.
         wait: the wait that has run out, if mere slowness may have caused `error`.
         is_after_sampling: whether `error` came when all samples were taken.
     """
 
     error: str = ""
-    untrustworthy: bool = False
+    doubt: Doubt | None = None
     late: bool = False
-    cause: Cause = "other"
-    overload: Overload = ""
     is_interrupted: bool = False
-    spoils: VoidedPart = "all"
     wait: Wait | None = None
     is_after_sampling: bool = False
-    is_precondition: bool = False
 
     @classmethod
     def of(cls, error: Inconclusive) -> Ending:
         """Return the ending of a function that stopped with this error."""
-        is_precondition = isinstance(error, UnmetPrecondition)
-        return cls(str(error), untrustworthy=True, wait=error.wait, is_precondition=is_precondition)
-
-    def without_blame(self) -> Ending:
-        """Return the ending of a drill that could not go on, for a reason outside its test."""
-        spoils: VoidedPart = "nothing" if self.is_after_sampling else "samples"
-        return replace(self, untrustworthy=True, spoils=spoils)
-
-    def with_excuse(self, excuse: Excuse) -> Ending:
-        ending = self
-        if not self.untrustworthy:
-            spoils: VoidedPart = "nothing" if self.is_after_sampling else "unexplained"
-            ending = replace(self, untrustworthy=True, spoils=spoils)
-        error = f"{self.error} ({excuse})"
-        return replace(ending, error=error, cause=excuse.cause, overload=excuse.overload)
-
-    def voids(self, requirement: Requirement) -> bool:
-        """Return whether the error makes the result of a requirement unreliable."""
-        if not self.untrustworthy or is_proven_failure(requirement):
-            return False
-        if self.spoils == "unexplained":
-            return requirement.is_on_probe and not is_explained_by_state(requirement)
-        return self.spoils == "all" or (self.spoils == "samples" and requirement.is_on_probe)
-
-
-# The ending after a signal, unless the drill has judged its finished faults.
-INTERRUPTED = Ending("the run was interrupted", untrustworthy=True, is_interrupted=True)
-
-
-@dataclass(frozen=True)
-class RunDoubt:
-    """A reason why a run cannot pass, and the measurements that it concerns.
-
-    Args:
-        probes: the names of the probes that cannot be trusted; None if no measurement can be.
-        wait: the wait that has run out, if mere slowness may be the reason.
-        is_on_cause: whether the samples are right, and only the cause of their failures is in
-            doubt. What the cluster's own state explains then stands.
-    """
-
-    reason: str
-    probes: frozenset[str] | None = None
-    wait: Wait | None = None
-    is_on_cause: bool = False
-
-    @classmethod
-    def of_pass(cls, reason: str, wait: Wait | None = None) -> RunDoubt:
-        """Return a doubt that keeps the run from passing, but voids nothing."""
-        return cls(reason, frozenset(), wait)
+        kind = DoubtKind.PRECONDITION if isinstance(error, UnmetPrecondition) else DoubtKind.BROKEN
+        return cls(str(error), Doubt(kind, str(error), scope=EVERYTHING), wait=error.wait)
 
     @property
-    def voids_nothing(self) -> bool:
-        return self.probes == frozenset()
+    def is_precondition(self) -> bool:
+        return self.doubt is not None and self.doubt.kind == DoubtKind.PRECONDITION
 
-    def voids(self, requirement: Requirement) -> bool:
-        """Return whether this doubt makes the result of a requirement unreliable."""
-        if is_proven_failure(requirement):
-            return False
-        if self.is_on_cause and is_explained_by_state(requirement):
-            return False
-        if self.probes is None:
-            return True
-        # A requirement that names no probe may have used any of them.
-        probe = requirement.rule.get("lane")
-        return bool(self.probes) and (probe is None or probe in self.probes)
+    def with_doubt(self, doubt: Doubt) -> Ending:
+        """Return the ending of a drill that could not go on, for a reason outside its test."""
+        scope = NOTHING if self.is_after_sampling else SAMPLES
+        return replace(self, error=doubt.text, doubt=replace(doubt, scope=scope))
+
+    def with_remark(self, error: str, overload: Overload = "") -> Ending:
+        """Return the ending, which has a doubt, in other words."""
+        assert self.doubt
+        return replace(self, error=error, doubt=replace(self.doubt, text=error, overload=overload))
+
+    def with_excuse(self, excuse: Doubt) -> Ending:
+        error = f"{self.error} ({excuse.text})"
+        if self.doubt:
+            return self.with_remark(error, excuse.overload)
+        return self.with_doubt(replace(excuse, text=error))
+
+
+_INTERRUPTION = Doubt(DoubtKind.INCOMPLETE, "the run was interrupted", scope=EVERYTHING)
+# The ending after a signal, unless the drill has judged its finished faults.
+INTERRUPTED = Ending(_INTERRUPTION.text, _INTERRUPTION, is_interrupted=True)
+# The same at a pause, where a failure was known before the signal.
+INTERRUPTED_AT_PAUSE = replace(INTERRUPTED, doubt=replace(_INTERRUPTION, scope=NOTHING))
 
 
 @dataclass(frozen=True)
@@ -169,59 +135,67 @@ class Judged:
 
     Args:
         cause: for an inconclusive run, 'busy' if the host was overloaded, or else 'other'.
-        probes: the probes whose requirements the reason names.
-        by_requirements: whether the reason lists requirements, and not an error or a doubt.
+        deciding: the requirements that the reason lists; none if it is an error or a doubt.
         overload: what used the host's cores, if it was overloaded.
+        doubt: the kind of the doubt with which the reason of an inconclusive run begins.
     """
 
     verdict: Verdict
     reason: str
     cause: Cause = ""
-    probes: tuple[str, ...] = ()
-    by_requirements: bool = False
+    deciding: tuple[Requirement, ...] = ()
     overload: Overload = ""
+    doubt: str = ""
 
 
-def judge(
-    ending: Ending,
-    requirements: Sequence[Requirement],
-    doubts: Sequence[RunDoubt | str],
-) -> Judged:
+def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[Doubt]) -> Judged:
     """Return the verdict of a run.
 
     A proven failure always fails the run. Any other missed requirement fails it unless a doubt
-    voids that requirement. A doubt that is given as a plain string concerns all measurements.
+    voids that requirement.
     """
     requirements = _add_failed_ending(ending, requirements)
-    # Flaws of the run itself: the host slept (AWAKE), or a probe never got a response (ANSWERED).
-    # They come first in the reason, unless there is a proven failure.
-    run_flaws = describe_undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
-    all_doubts = _list_doubts(doubts)
-    missed = [
-        item for item in void_doubted(ending, requirements, doubts) if item.state == "not met"
-    ]
-    in_doubt = [item for item in requirements if item.state == "undecided"]
-    has_slept = any(item.kind == AWAKE for item in requirements)
-    if has_slept:
-        missed = [item for item in missed if is_proven_failure(item)]
-
-    # `missed` contains only requirements that no doubt voids, so they outweigh the doubts.
+    reviewed = [review(item, list_all(ending, doubts)) for item in requirements]
+    missed = [item for item in reviewed if item.state == "not met"]
     if missed:
-        return _build_failure(missed, run_flaws)
-    if ending.untrustworthy:
-        cause = "other" if run_flaws else ending.cause
-        reason = _join_reasons(*run_flaws, ending.error)
-        return Judged("inconclusive", reason, cause, overload=ending.overload)
-    if all_doubts:
-        doubt_reasons = [doubt.reason for doubt in all_doubts]
-        return Judged("inconclusive", _join_reasons(*run_flaws, *doubt_reasons), "other")
-    if has_slept:
-        return Judged("inconclusive", _join_reasons(*run_flaws), "other", by_requirements=True)
+        return _build_failure(missed)
+    run_flaws = [doubt for doubt in doubts if doubt.kind in _FLAWS_OF_THE_RUN]
+    others = [doubt for doubt in doubts if doubt.effect is Effect.VOIDS and doubt not in run_flaws]
+    deciding = [*run_flaws, *([ending.doubt] if ending.doubt else others)]
+    if deciding:
+        first = deciding[0]
+        reason = _join_reasons(*(doubt.text for doubt in deciding))
+        return Judged("inconclusive", reason, first.cause, (), first.overload, first.kind)
+    in_doubt = [item for item in reviewed if item.state == "undecided"]
     if in_doubt:
-        return _build_inconclusive(in_doubt, run_flaws)
+        return _build_inconclusive(in_doubt)
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{several(len(requirements), 'requirement')} met")
+
+
+def list_all(ending: Ending, doubts: Sequence[Doubt]) -> list[Doubt]:
+    return [ending.doubt, *doubts] if ending.doubt else list(doubts)
+
+
+def review(requirement: Requirement, doubts: Sequence[Doubt]) -> Requirement:
+    """Return a missed requirement as undecided if one of the doubts voids it."""
+    doubt = next((doubt for doubt in doubts if voids(doubt, requirement)), None)
+    if doubt is None:
+        return requirement
+    requirement = replace(requirement, found={**requirement.found, "doubt": doubt.kind})
+    return mark_undecided(requirement, doubt.text)
+
+
+def voids(doubt: Doubt, requirement: Requirement) -> bool:
+    if requirement.state != "not met" or is_proven_failure(requirement):
+        return False
+    if doubt.effect is Effect.EXCUSES and is_explained_by_state(requirement):
+        return False
+    _, end = requirement.rule.get("between") or (0, math.inf)
+    is_named = requirement.subject in doubt.scope
+    is_in_scope = is_named or (requirement.is_on_probe and ANY_PROBE in doubt.scope)
+    return is_in_scope and doubt.since <= end
 
 
 def _add_failed_ending(
@@ -229,22 +203,18 @@ def _add_failed_ending(
 ) -> Sequence[Requirement]:
     """Let an ending with an `Unmet` fail the run, also if no requirement stands for it."""
     is_recorded = any(item.kind == EXPECTATION for item in requirements)
-    if ending.error and not ending.untrustworthy and not is_recorded:
+    if ending.error and not ending.doubt and not is_recorded:
         return [missed_expectation(ending.error), *requirements]
     return requirements
 
 
-def _build_failure(missed: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:
+def _build_failure(missed: Sequence[Requirement]) -> Judged:
     """Return the verdict of a run that has missed these requirements. Proven ones come first."""
     missed = sorted(missed, key=lambda item: not is_proven_failure(item))
     misses = _join_reasons(*map(_describe_miss, missed))
     if missed[0].kind != EXPECTATION:
         misses = f"not met: {misses}"
-    if any(map(is_proven_failure, missed)):
-        reason = _join_reasons(misses, *run_flaws)
-    else:
-        reason = _join_reasons(*run_flaws, misses)
-    return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
+    return Judged("failed", misses, deciding=tuple(missed))
 
 
 def _describe_miss(requirement: Requirement) -> str:
@@ -253,17 +223,15 @@ def _describe_miss(requirement: Requirement) -> str:
     return f"{requirement.text}: {requirement.measured}"
 
 
-def _build_inconclusive(in_doubt: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:
+def _build_inconclusive(in_doubt: Sequence[Requirement]) -> Judged:
     """Return the verdict of a run that has missed nothing, but has undecided requirements."""
     was_only_busy = all(item.undecided == "busy" for item in in_doubt)
-    reasons = [reason for reason in describe_undecided(in_doubt) if reason not in run_flaws]
     return Judged(
         "inconclusive",
-        _join_reasons(*run_flaws, *reasons),
+        _join_reasons(*describe_undecided(in_doubt)),
         cause="busy" if was_only_busy else "other",
-        probes=_list_probes(in_doubt),
-        by_requirements=True,
-        overload=find_overload(in_doubt),
+        deciding=tuple(in_doubt),
+        overload=_find_overload(in_doubt),
     )
 
 
@@ -271,35 +239,10 @@ def _join_reasons(*reasons: str) -> str:
     return "; ".join(reasons)
 
 
-def void_doubted(
-    ending: Ending,
-    requirements: Sequence[Requirement],
-    doubts: Sequence[RunDoubt | str],
-) -> list[Requirement]:
-    """Return the requirements, with each missed one marked undecided if a doubt voids it."""
-    all_doubts = _list_doubts(doubts)
-    updated = []
-    for requirement in requirements:
-        reasons = [ending.error] if ending.voids(requirement) else []
-        reasons += [doubt.reason for doubt in all_doubts if doubt.voids(requirement)]
-        if reasons and requirement.state == "not met":
-            requirement = mark_undecided(requirement, reasons[0])
-        updated.append(requirement)
-    return updated
-
-
-def _list_doubts(doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
-    return [RunDoubt(doubt) if isinstance(doubt, str) else doubt for doubt in doubts]
-
-
-def find_overload(requirements: Sequence[Requirement]) -> Overload:
+def _find_overload(requirements: Sequence[Requirement]) -> Overload:
     """Return what overloaded the host, from the first undecided requirement that records it."""
     for requirement in requirements:
         overload: Overload = requirement.found.get("overload", "")
         if requirement.undecided and overload:
             return overload
     return ""
-
-
-def _list_probes(requirements: Sequence[Requirement]) -> tuple[str, ...]:
-    return tuple(item.rule["lane"] for item in requirements if item.is_on_probe)

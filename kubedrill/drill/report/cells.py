@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
@@ -13,12 +12,6 @@ from kubedrill.drill.report.formatting import milliseconds
 from kubedrill.drill.results.run import Cell, Run
 from kubedrill.system.terminal.terminal_text import markdown as escape
 
-# Explains why requests fail after a node crash even with the best manifests.
-CRASH_EXPLANATION = (
-    "requests go to dead pods until their node is NotReady, whatever the manifests say; "
-    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
-    "connection waits until its own timeout"
-)
 # The word that a table shows for a cell's state. Other states are shown as they are.
 _STATE_WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
 # A row that sends no real request gets these words instead of PASS, by the kind of row.
@@ -212,7 +205,7 @@ def _describe_recovery(cell: Cell) -> list[str]:
 
 def describe_fix_effect(run: Run) -> str:
     """Return a sentence on how many failed cells pass once the fixes are applied."""
-    rehearsal = run.rehearsal
+    rehearsal = run.table
     states_with_fixes = {(cell.service, cell.event): cell.state for cell in rehearsal.with_fixes}
     failed_before = [
         (cell.service, cell.event) for cell in rehearsal.cells if cell.state in ("failed", "known")
@@ -240,17 +233,17 @@ def markdown(run: Run) -> str:
         parts.append("|---" * len(columns) + "|")
         parts += [f"| {' | '.join(map(escape, row))} |" for row in rows]
         parts.append("")
-    parts += _markdown_table(run.rehearsal.cells)
-    if run.rehearsal.with_fixes:
+    parts += _markdown_table(run.table.cells)
+    if run.table.with_fixes:
         parts += [
             f"#### {describe_fix_effect(run).capitalize()}",
             "",
-            *_markdown_table(run.rehearsal.with_fixes),
+            *_markdown_table(run.table.with_fixes),
         ]
     parts += [f"- {escape(note)}" for note in (*sentences.list_details(run), *run.notes)]
     parts.append("")
-    if run.is_rehearsal:
-        small_print = [run.bare_reason, *build_legend(run.rehearsal.all_cells)]
+    if run.has_cells:
+        small_print = [run.bare_reason, *build_legend(run.table.all_cells)]
         parts.append(f"<sub>{'<br>'.join(map(escape, small_print))}</sub>")
     return "\n".join([*parts, ""])
 

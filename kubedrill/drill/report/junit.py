@@ -131,14 +131,14 @@ def _add_drill_case(suite: ElementTree.Element, run: Run) -> None:
 
 def _add_detail_cases(suite: ElementTree.Element, run: Run) -> None:
     """Add a test case for each cell, each controller, and each event that was left out."""
-    for cell in run.rehearsal.cells:
+    for cell in run.table.cells:
         message = ", ".join(cells.format_long(cell))
         _add_case(suite, cell.service, cell.event, cell.state, message, cell.notes)
     for drill, requirements in controllers.group_by_drill(run).items():
         for item, state in controllers.list_verdicts(requirements):
             kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
             _add_case(suite, item.name, f"{drill}: {kind}", state, item.describe())
-    for event, reason in run.rehearsal.left_out.items():
+    for event, reason in run.table.left_out.items():
         _add_case(suite, "kubedrill.events", event, "not played", f"left out: {reason}")
 
 

@@ -74,9 +74,9 @@ def render(
         lines=cells.format_long,
         line=cells.format_short,
         is_shallow_pass=cells.is_shallow_pass,
-        legend=cells.build_legend(run.rehearsal.all_cells),
-        causes=cells.locate_notes(run.rehearsal.cells),
-        causes_with_fixes=cells.locate_notes(run.rehearsal.with_fixes),
+        legend=cells.build_legend(run.table.all_cells),
+        causes=cells.locate_notes(run.table.cells),
+        causes_with_fixes=cells.locate_notes(run.table.with_fixes),
         about=_list_properties(run),
         columns=figures.COLUMNS,
         rows=figures.table(run),
@@ -214,8 +214,8 @@ def _choose_tone(text: str) -> str:
 
 def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
     titled_cells = (
-        ("Each Service in each event", run.rehearsal.cells),
-        (cells.describe_fix_effect(run).capitalize(), run.rehearsal.with_fixes),
+        ("Each Service in each event", run.table.cells),
+        (cells.describe_fix_effect(run).capitalize(), run.table.with_fixes),
     )
     return [(title, cells.CellTable.of(table)) for title, table in titled_cells if table]
 

@@ -192,7 +192,7 @@ def _assemble(
 ) -> Timeline:
     """Combine the rows into a figure. A dotted line marks the start of each of the `borders`."""
     rows = rows or [_Row("Nothing was sampled", "", [])]
-    marks = [] if run.is_rehearsal else _draw_fault_marks(run, end)
+    marks = [] if run.has_cells else _draw_fault_marks(run, end)
     side_labels = []
     traces = []
     for number, row in enumerate(rows):

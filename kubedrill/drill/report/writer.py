@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kubedrill.drill.report import junit
+from kubedrill.drill.report import cells, junit
 from kubedrill.drill.report.page import render
 from kubedrill.drill.report.summary import stored
 from kubedrill.drill.results.run import Run, Sample
@@ -23,5 +23,7 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], directory: Path) ->
         "index.html": render(run, samples, context),
         "junit.xml": junit.xml(run),
     }
+    if run.has_cells or (directory / "summary.md").exists():
+        contents["summary.md"] = cells.markdown(run)
     paths.write_directory(directory, contents)
     return directory / "index.html"

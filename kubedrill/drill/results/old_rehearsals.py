@@ -104,25 +104,6 @@ def _read_problem(check: str, note: str) -> str:
     return "blocked" if _BLOCKED_DRAIN.match(note) else "not-ready"
 
 
-def upgrade_evidence(saved: dict[str, Any]) -> None:
-    """Add the missing fields to the parsed content of an old rehearsal.json, in place."""
-    saved["limits"]["baseline"] = list(map(upgrade_cell, saved["limits"]["baseline"]))
-    for run in saved.get("later_runs", ()):
-        run.setdefault("by_cells", is_decided_by_cells(run))
-        run["cells"] = list(map(upgrade_cell, run["cells"]))
-    for pod in saved["played"].get("pods", ()):
-        longest_sleep = pod.pop("pre_stop", None)
-        if longest_sleep and not pod.get("sleeps"):
-            pod["sleeps"] = {"": longest_sleep}
-    for event in saved["played"]["events"]:
-        # 'setback' is the kind of an event's problem, such as 'blocked'. 'problem' is its sentence.
-        if "setback" not in event:
-            event["setback"] = _read_problem("the event ends", event["problem"])
-            event["verify_failure"] = _read_problem("--verify", event["verify_problem"] or "")
-        if event["setback"] == "harmed" and "harms" not in event:
-            event["harms"] = read_harms(event["problem"])
-
-
 def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
     """Return whether the cells of a saved run explain its verdict."""
     states = {cell["state"] for cell in saved.get("cells", ())}

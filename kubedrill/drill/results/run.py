@@ -5,8 +5,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.parts import Parts
+from kubedrill.drill.results.doubts import APPLICATION, CLUSTER, Cause, Doubt, Overload
 from kubedrill.system.masking.masks import SECRETS
 
 Outcome = Literal["ok", "failed", "unknown"]
@@ -22,15 +22,12 @@ CellState = Literal[
     "not played",
     "not measured",
 ]
-# Why a run or a requirement has no verdict: only because the host was busy, or for another reason.
-Cause = Literal["", "busy", "other"]
-# What overloaded the host: a CPU limit, other programs, or the cluster's own nodes. With 'bursts',
-# nodes waited for a core although much of the time was idle.
-Overload = Literal["", "limit", "others", "nodes", "bursts"]
 # A start and an end, in seconds of the run.
 Window = tuple[float, float]
 # The prefix of the names of probes that call one of the user's Services.
 USER_PROBE_PREFIX = "own-"
+# The part of `Requirement.rule` that marks a check of the user's pods.
+OF_APPLICATION = frozendict(of_application=True)
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 _PHASE_TITLES = {"assumptions": "preparation", "converge": "recovery"}
 
@@ -208,6 +205,13 @@ class Requirement:
     def is_on_probe(self) -> bool:
         """Whether the requirement limits the requests of one probe, which `rule["lane"]` names."""
         return "lane" in self.rule
+
+    @property
+    def subject(self) -> str:
+        """What the requirement is about, as the scope of a doubt names it."""
+        if self.is_on_probe:
+            return str(self.rule["lane"])
+        return APPLICATION if self.rule.get("of_application") else CLUSTER
 
 
 @dataclass(frozen=True)
@@ -529,7 +533,7 @@ class DrillRecord:
     readings: tuple[DrillFigure, ...] = ()
     placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     tasks: tuple[Phase, ...] = ()
-    omissions: tuple[RunOmission, ...] = ()
+    omissions: tuple[Doubt, ...] = ()
     expectations: tuple[Expectation, ...] = ()
     is_users: bool = False
     cuts: CutRecord = field(default_factory=CutRecord)
@@ -551,7 +555,7 @@ class EndpointRecord:
 
 
 @dataclass(frozen=True)
-class RehearsalRecord:
+class TableRecord:
     """What a rehearsal adds to a run.
 
     Args:
@@ -625,6 +629,7 @@ class Run:
         facts: named values that the drill has recorded for the report.
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples
             prevent a verdict, otherwise 'other'. Empty for runs that passed or failed.
+        doubt: the kind of the doubt that has kept the run from a verdict; '' if none has.
         overload: what overloaded the host, if `cause` is 'busy' and that is known.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
         by_requirements: whether requirements alone explain a verdict other than passed.
@@ -654,6 +659,7 @@ class Run:
     targets: Mapping[str, str] = field(default_factory=dict)
     facts: Mapping[str, str] = field(default_factory=dict)
     cause: Cause = ""
+    doubt: str = ""
     overload: Overload = ""
     lanes_in_reason: tuple[str, ...] = ()
     by_requirements: bool = False
@@ -662,7 +668,7 @@ class Run:
     background: tuple[str, ...] = ()
     recorded: DrillRecord = field(default_factory=DrillRecord)
     endpoint: EndpointRecord = field(default_factory=EndpointRecord)
-    rehearsal: RehearsalRecord = field(default_factory=RehearsalRecord)
+    table: TableRecord = field(default_factory=TableRecord)
     software: RunSoftware = field(default_factory=RunSoftware)
     invocation: RunInvocation = field(default_factory=RunInvocation)
 
@@ -677,9 +683,9 @@ class Run:
         return "; ".join([self.bare_reason, *self.notes])
 
     @property
-    def is_rehearsal(self) -> bool:
+    def has_cells(self) -> bool:
         """Whether the run has the table of a rehearsal."""
-        return bool(self.rehearsal.cells)
+        return bool(self.table.cells)
 
     @property
     def has_stopped_early(self) -> bool:

@@ -4,6 +4,7 @@ import json
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, fields, is_dataclass, replace
+from enum import Enum
 from functools import cache
 from operator import attrgetter
 from pathlib import Path
@@ -48,23 +49,24 @@ _ATTRIBUTES = {
     "targets": "targets",
     "facts": "facts",
     "cause": "cause",
+    "doubt": "doubt",
     "notes": "notes",
     "parts": "software.parts",
-    "cells": "rehearsal.cells",
-    "with_fixes": "rehearsal.with_fixes",
+    "cells": "table.cells",
+    "with_fixes": "table.with_fixes",
     "bare_reason": "bare_reason",
     "failed_requests": "failed_requests",
     "lanes_in_reason": "lanes_in_reason",
-    "by_cells": "rehearsal.by_cells",
-    "left_out": "rehearsal.left_out",
-    "blocked": "rehearsal.blocked",
+    "by_cells": "table.by_cells",
+    "left_out": "table.left_out",
+    "blocked": "table.blocked",
     "by_requirements": "by_requirements",
     "summary": "recorded.summary",
     "endpoint": "endpoint.name",
     "holders": "endpoint.holders",
     "failovers": "endpoint.failovers",
     "readings": "recorded.readings",
-    "later_controllers": "rehearsal.later_controllers",
+    "later_controllers": "table.later_controllers",
     "overload": "overload",
     "placement": "recorded.placement",
     "tasks": "recorded.tasks",
@@ -84,6 +86,7 @@ _ATTRIBUTES = {
 }
 # Keys that are left out if they are empty.
 _OPTIONAL_KEYS = {
+    "doubt",
     "cells",
     "with_fixes",
     "failed_requests",
@@ -113,6 +116,7 @@ _OPTIONAL_KEYS = {
     "search",
     "interrupted",
 }
+_OMISSION_KEYS = ("kind", "name", "text", "exemption")
 # The keys that every release has written, and without which no run can be shown.
 _REQUIRED_TYPES: Mapping[str, type | tuple[type, ...]] = {
     "drill": str,
@@ -139,8 +143,13 @@ def render(run: Run) -> str:
     content: dict[str, object] = {"schema": SCHEMA, formats.KEY: old_reports.FORMAT}
     for key, attribute in _ATTRIBUTES.items():
         value = attrgetter(attribute)(run)
-        if value or key not in _OPTIONAL_KEYS or (key == "by_cells" and run.is_rehearsal):
+        if value or key not in _OPTIONAL_KEYS or (key == "by_cells" and run.has_cells):
             content[key] = value
+    if run.recorded.omissions:
+        content["omissions"] = [
+            {key: getattr(omission, key) for key in _OMISSION_KEYS}
+            for omission in run.recorded.omissions
+        ]
     if not run.notes:
         content["bare_reason"] = ""  # it would repeat `reason`
     return mask_json(json.dumps(content, indent=1, default=asdict))
@@ -226,8 +235,10 @@ def _build_converter(kind: Any) -> Callable[[Any], Any]:
         return lambda value: kind(**{name: parts[name](value[name]) for name in value})
     if get_origin(kind) is UnionType:
         return lambda value: value if value is None else from_json(_choose_type(kind, value), value)
-    if get_origin(kind) is frozenset:
-        return frozenset
+    if isinstance(kind, type) and issubclass(kind, Enum):
+        return kind
+    if isinstance(kind, type) and issubclass(kind, tuple):  # a NamedTuple
+        return lambda value: kind(*value)
     if get_origin(kind) is tuple:
         convert_item = _build_converter(get_args(kind)[0])
         return lambda value: tuple(map(convert_item, value))

@@ -26,7 +26,6 @@ from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.nodes.nodes import filter_by_role
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.health import logs, node_age, status
-from kubedrill.cluster.twin.running import omissions
 from kubedrill.cluster.twin.saved import twin_edits
 from kubedrill.drill.probes import in_pod, manifest
 from kubedrill.drill.probes.manifest import NAMESPACE, RUN_LABEL
@@ -40,6 +39,7 @@ from kubedrill.drill.run.controllers import dns_placement
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.recording import component_logs
 from kubedrill.drill.run.sampling.monitor import POD, SECOND_POD
+from kubedrill.drill.run.twins import omissions
 from kubedrill.system import parallel
 from kubedrill.system.errors import Busy, ClusterHint, CommandFailed, KubedrillError, TimedOut
 from kubedrill.system.masking import user_data
@@ -96,7 +96,7 @@ class Caretaker:
         has_users_plugin = bool(self.plugin)
         within = recovery.PLUGIN_RESTART if has_users_plugin else 60
         try:
-            lab.internal.expect_quietly(
+            lab.poll(
                 lambda: self._read_status(self.cluster),
                 lambda health: (health.healthy, health.summary),
                 within=within,
@@ -160,7 +160,7 @@ class Caretaker:
         """Report how the cluster differs from the settings that the user has imported."""
         spec = self.cluster.spec
         user_data.register(self.settings())
-        lab.internal.omissions.extend(omissions.list_all(spec))
+        lab.record.omissions.extend(omissions.list_all(spec))
         if spec.has_firewall or spec.reach:
             lab.fact("nodes and pods reach", reach.describe(spec.reach or ()))
         remarks = spec.imported.list_remarks()
@@ -220,7 +220,7 @@ class Caretaker:
         """
         if not self._own_namespaces:
             return
-        if lab.internal.is_judged_broken:
+        if lab.is_judged_broken:
             # Its controllers may never finish the deletion. The next drill waits for it.
             flags = ("--ignore-not-found", "--wait=false")
             with contextlib.suppress(KubedrillError):

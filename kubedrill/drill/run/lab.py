@@ -8,9 +8,9 @@ requirements (`require_*`).
 import contextlib
 import inspect
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
-from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.kube import client, retry, scheduling
 from kubedrill.cluster.kube.access import kubeconfig
 from kubedrill.cluster.kube.client import Kube
@@ -19,36 +19,33 @@ from kubedrill.cluster.kube.diagnosis import refusals
 from kubedrill.cluster.kubeadm import slow_nodes
 from kubedrill.cluster.manifests import secret_objects
 from kubedrill.cluster.nodes import speed
-from kubedrill.cluster.nodes.base import Node
+from kubedrill.cluster.nodes.base import ClusterNodes, Node
 from kubedrill.cluster.nodes.base import names as names
 from kubedrill.cluster.nodes.docker.docker_client import Docker
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.cluster.operate.container_images import load
 from kubedrill.drill.faults.injection import going_back
 from kubedrill.drill.faults.model import ClusterUndo, Fault, Target
-from kubedrill.drill.faults.undo.journal import Journal
+from kubedrill.drill.faults.undo.journal import Entry, Journal
 from kubedrill.drill.judge import recoveries
 from kubedrill.drill.judge import requirements as rules
 from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, RequestLimit
-from kubedrill.drill.judge.load import Wait
-from kubedrill.drill.judge.verdict import (
-    DrillStop,
-    Inconclusive,
-    RunDoubt,
-    Unmet,
-    UnmetPrecondition,
-)
+from kubedrill.drill.judge.verdict import DrillStop, Inconclusive, Unmet, UnmetPrecondition
 from kubedrill.drill.probes import own_service
+from kubedrill.drill.results.doubts import EVERYTHING, Doubt, DoubtKind, OmissionKind, Wait
 from kubedrill.drill.results.run import Expectation, ProbeFigures, Requirement, Restored
 from kubedrill.drill.run import timeouts, workload
 from kubedrill.drill.run.api_endpoint import ApiEndpoint
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.checks import dns as dns_check
+from kubedrill.drill.run.controllers.demands import ControllerDemands
 from kubedrill.drill.run.lab_parts import fault_block, returning
 from kubedrill.drill.run.lab_parts.entering import must_be_entered
 from kubedrill.drill.run.lab_parts.internals import LabInternals
+from kubedrill.drill.run.lab_parts.lab_record import LabRecord
 from kubedrill.drill.run.lab_parts.waiter import Waiter
 from kubedrill.drill.run.moments import HEARTBEAT_SECONDS, Moments
 from kubedrill.drill.run.output.narrator import Narrator
@@ -58,7 +55,7 @@ from kubedrill.drill.run.safeguards.rollbacks import Rollbacks
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.drill.run.user_services.lab_services import Services
-from kubedrill.system import check_results, live_line
+from kubedrill.system import check_results, endings, live_line
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.system.shell import Result
 
@@ -77,7 +74,10 @@ class Lab:
             limits, use `cluster.limit`.
         summary: what the drill has found out, as a sentence. It begins the verdict of a passed run.
         doubts: reasons why the run says nothing about the cluster, whatever was measured.
-        internal: for kubedrill's own code. It may change in any release, so no drill uses it.
+        record, services, controllers: for kubedrill's extensions, such as runbooks. They may change
+            in any release, so no drill uses them.
+        fault_nodes: the nodes on which faults act.
+        spared_node: a control plane that no fault cuts off, and so runs kubectl; '' for any.
     """
 
     namespace = workload.NAMESPACE
@@ -99,11 +99,16 @@ class Lab:
         self.api: Kube = cluster.open_api(timeout=2)
         self.patience = speed.stretch_factor(cluster.slowdown)
         self._waiter = Waiter(self, narrator, self._adapt_cause)
-        services = Services(self, self._name_context)
-        self.internal: LabInternals = LabInternals(
-            self, self._waiter, narrator, services, Rollbacks(self)
+        self.services: Services = Services(self, self._name_context)
+        self.controllers = ControllerDemands()
+        self.record: LabRecord = LabRecord(self, narrator)
+        self.internal = LabInternals(Rollbacks(self))
+        self.fault_nodes: ClusterNodes = cluster
+        self.spared_node = ""
+        self._set_up_entries: Sequence[Entry] = ()
+        self.probe_limits = ProbeLimits(
+            self, self._list_periods, self.services.never_had_pod, self.services.explain_untested
         )
-        self.probe_limits = ProbeLimits(self, self._list_periods, services.never_had_pod)
         self.endpoint = ApiEndpoint(cluster)
         self.moments = Moments(self.hold, lambda: self.endpoint.swapped)
         self.summary = ""
@@ -120,6 +125,22 @@ class Lab:
             self.fact(
                 "the clock was slowed, so no figure is that of real hardware", f"{slowdown} times"
             )
+
+    @property
+    def is_judged_broken(self) -> bool:
+        """Whether the drill itself has found the cluster broken, or was interrupted.
+
+        Nothing waits for the cluster then, and its state is no reason to doubt the run.
+        """
+        if self.internal.is_abandoned or endings.are_waits_ended():
+            return True
+        kinds = (rules.CLUSTER_INTACT, FLAWS_KIND)
+        return any(item.kind in kinds and not item.ok for item in self.requirements)
+
+    @property
+    def has_default_limits(self) -> bool:
+        """Whether the drill's faults have limits that nobody has named."""
+        return not (self.internal.only_measures or self.services.has_events)
 
     # The cluster
 
@@ -167,9 +188,7 @@ class Lab:
 
         With `check`, raise CommandFailed unless its exit status is 0.
         """
-        planes = sorted(
-            self.control_planes(), key=lambda node: node.name != self.internal.spared_node
-        )
+        planes = sorted(self.control_planes(), key=lambda node: node.name != self.spared_node)
         node = next((node for node in planes if node.state() == "running"), None)
         if node is None:
             raise NotFound("no control plane is running")
@@ -196,7 +215,7 @@ class Lab:
         objects = tuple(workload.with_namespace(item) for item in objects)
         secret_objects.register(objects)
         if any(item.get("kind") == "NetworkPolicy" for item in objects):
-            self.internal.claims.add(DrillClaim.POD_NETWORK)
+            self.record.claims.add(DrillClaim.POD_NETWORK)
             self._probes_meant_down = HELLO_PROBES
         slowdown = self.cluster.slowdown
         tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
@@ -254,12 +273,12 @@ class Lab:
 
     def fact(self, name: str, value: object) -> None:
         """Add a named fact to the report."""
-        self.internal.facts[name] = str(value)
+        self.record.facts[name] = str(value)
 
     def note(self, text: str) -> None:
         """Add a line to the event log that the verdict repeats: a fact of the result."""
-        if text not in self.internal.notes:
-            self.internal.notes.append(text)
+        if text not in self.record.notes:
+            self.record.notes.append(text)
             self._narrator.detail(text)
 
     def omit(self, text: str, name: str = "", kind: OmissionKind = "untested") -> None:
@@ -267,15 +286,17 @@ class Lab:
 
         That prevents a pass, unless its kind is exempt, or the user gives `--accept NAME`.
         """
-        omission = RunOmission(kind, name or kind, text)
-        self.internal.omissions.append(omission)
+        self.add_omission(Doubt(kind, text, name))
+
+    def add_omission(self, omission: Doubt) -> None:
+        self.record.omissions.append(replace(omission, name=omission.name or omission.kind))
         if omissions.explain_exemption(omission, set(DrillClaim)):
-            self.note(text)
+            self.note(omission.text)
 
     def target(self, chosen: Target) -> Target:
         """Log which node was chosen as a target and why, add that to the report, and return it."""
         source = f" ({chosen.why})" if chosen.why else ""
-        self.internal.targets[chosen.node] = f"{chosen.role}{source}"
+        self.record.targets[chosen.node] = f"{chosen.role}{source}"
         sentence = f"{chosen.node}: {chosen.role}"
         self._narrator.detail(f"{sentence}{source}", summary=sentence)
         return chosen
@@ -308,7 +329,7 @@ class Lab:
         """
         is_url = "://" in what.partition("?")[0]
         parse = own_service.parse_url_flag if is_url else own_service.parse_service_flag
-        return self.internal.services.add(parse(what, good, headers, host))
+        return self.services.add(parse(what, good, headers, host))
 
     def find_watched_node(self, nodes: Sequence[str]) -> Target | None:
         """Choose the node whose loss would hurt the user's watched Services most.
@@ -318,14 +339,14 @@ class Lab:
 
         If a drill calls this and then affects no pod of these Services, their limits are undecided.
         """
-        return self.internal.services.choose_target_node(nodes)
+        return self.services.choose_target_node(nodes)
 
     def await_watched(self) -> None:
         """Wait until the watched Services have all their pods again.
 
         The run then measures their whole outage.
         """
-        self.internal.services.await_pods()
+        self.services.await_pods()
 
     def baseline(
         self,
@@ -370,10 +391,10 @@ class Lab:
             self._await_probes()
         began_at = self.now()
         self.hold(seconds)
-        self.internal.services.watched.record_ready_pods(self.api)
+        self.services.watched.record_ready_pods(self.api)
         baseline.require_probe_pods(self)
         if has_probe_pod and any(service.inside for service in self.monitor.own_services):
-            self.internal.services.require_responses()
+            self.services.require_responses()
         baseline.require_working_probes(self, self.monitor, lambda: Wait(began_at, self.now()))
         self.moments.pause(HEARTBEAT_SECONDS)
 
@@ -388,7 +409,7 @@ class Lab:
 
     def _start_sampling(self, pod_node: str, every: float, baseline_seconds: float) -> None:
         """Start all probes, and log that. `pod_node` gets the probe pod; '' for no such pod."""
-        self.monitor.recorder.services = self.internal.services.list_selectors()
+        self.monitor.recorder.services = self.services.list_selectors()
         with live_line.waiting_for("an idle host, and a first response to each probe"):
             pace = self.monitor.start(pod_node, every)
         if pace:
@@ -433,6 +454,14 @@ class Lab:
             self.internal.rollbacks.recording_losses(whole),
         ):
             yield
+
+    def end_set_up(self) -> None:
+        """Declare that what the journal holds by now only serves the measurement."""
+        self._set_up_entries, _ = self._journal.read()
+
+    def _has_lasting_fault(self) -> bool:
+        entries, damaged = self._journal.read()
+        return bool(damaged) or any(entry not in self._set_up_entries for entry in entries)
 
     # Waiting
 
@@ -492,14 +521,16 @@ class Lab:
         frame = inspect.currentframe()
         caller = frame.f_back.f_globals.get("__name__", "") if frame and frame.f_back else ""
         is_drills_own = not caller.startswith("kubedrill.")
-        record = self.internal.expectations if is_drills_own else []
+        record = self.record.expectations if is_drills_own else []
         try:
             state = self._waiter.expect(what, read, check, within, predicted, every)
         except DrillStop as error:
             error.expected = Expectation(what, within, None)
             record.append(error.expected)
             if is_drills_own:
-                self.internal.survived_waits.append(RunDoubt(str(error), wait=error.wait))
+                self.record.survived_waits.append(
+                    Doubt(DoubtKind.BROKEN, str(error), scope=EVERYTHING, wait=error.wait)
+                )
             raise
         record.append(Expectation(what, within, round(self.now() - began_at, 2)))
         return state
@@ -532,9 +563,19 @@ class Lab:
 
     def read[T](self, read: Callable[[], T], *, within: float = 30) -> T:
         """Call `read`, and retry it while the API does not respond. Raise TimedOut in the end."""
-        return self.internal.expect_quietly(
-            read, lambda _: (True, "read"), within=within, what="a response"
-        )
+        return self.poll(read, lambda _: (True, "read"), within=within, what="a response")
+
+    def poll[T](
+        self,
+        read: Callable[[], T],
+        check: Callable[[T], object],
+        *,
+        within: float,
+        what: str = "a settled cluster",
+        every: float = 0.5,
+    ) -> T:
+        """Wait as `expect` does, but without a line in the event log. Raise TimedOut in the end."""
+        return self._waiter.poll(what, read, check, within, every)
 
     # Requirements
 
@@ -545,21 +586,21 @@ class Lab:
         """
         began_at = self.now()
         down_probes: Sequence[str] = ()
-        if not self.internal.is_judged_broken:
+        if not self.is_judged_broken:
             down_probes = self.monitor.await_proven_recoveries()
         # Probes are meant to stay down behind the drill's NetworkPolicy, or while a fault lasts.
         down_probes = [name for name in down_probes if name not in self._probes_meant_down]
         must_return = (
-            bool(down_probes) and self.internal.has_default_limits and self._journal.is_empty()
+            bool(down_probes) and self.has_default_limits and not self._has_lasting_fault()
         )
         down_probes = returning.await_probes(self, down_probes) if must_return else ()
         self._narrator.enter("verify")
         self.monitor.stop()
-        self.monitor.complete(tries_once=self.internal.is_judged_broken)
+        self.monitor.complete(tries_once=self.is_judged_broken)
         self.internal.has_verified = True
         returning.require_probes(self, down_probes, began_at)
         # Check the user's pods now, since the drill may restore a checkpoint next.
-        self.internal.services.watched.detect_hits(self.api)
+        self.services.watched.detect_hits(self.api)
 
     def require(self, text: str, ok: object, measured: object = "") -> None:
         """Require something of the run, such as 'no write is lost'.
@@ -568,7 +609,7 @@ class Lab:
         every `require_*`, a miss counts for the verdict, but the drill goes on.
         """
         holds, detail = check_results.describe(ok, measured)
-        self.internal.add_requirement(Requirement(text, detail, holds))
+        self.record.add_requirement(Requirement(text, detail, holds))
 
     def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled on this kind of cluster.
@@ -579,14 +620,14 @@ class Lab:
 
     def figures(self, probe: str) -> ProbeFigures:
         """Return the figures of a probe. They are available once sampling has ended."""
-        figures = self.monitor.figures(probe, self.internal.windows())
+        figures = self.monitor.figures(probe, self.record.windows())
         samples = self.monitor.samples()[probe]
         probe_info = self.monitor.find_probe(probe)
         return recoveries.add_to_figures(figures, probe_info, samples, self._list_periods())
 
     def _list_periods(self) -> list[recoveries.Period]:
         return recoveries.list_periods(
-            self.internal.spans, self._narrator.steps, self._narrator.phases
+            self.record.spans, self._narrator.steps, self._narrator.phases
         )
 
     def require_downtime(
@@ -655,7 +696,7 @@ class Lab:
         """
         check_results.require_in_order((began, ended))
         requirement = rules.within(text, ended - began, at_most, every)
-        self.internal.add_requirement(requirement, [(began, ended)], at_most)
+        self.record.add_requirement(requirement, [(began, ended)], at_most)
 
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
         """Require that no two of these probes had their connections refused at the same time.
@@ -663,7 +704,7 @@ class Lab:
         `what` names the probes' targets. Only the order of events matters, so a slow host is no
         excuse.
         """
-        self.internal.add_requirement(
+        self.record.add_requirement(
             rules.never_together(what, [self.figures(probe) for probe in probes])
         )
 
@@ -672,7 +713,7 @@ class Lab:
 
         `restored` describes a restore of etcd. The writes that it has discarded are exempt.
         """
-        self.internal.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
+        self.record.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
 
     def require_linearizable(self, restored: Restored | None = None) -> None:
         """Require that the probes' reads and writes are linearizable.
@@ -680,7 +721,7 @@ class Lab:
         Call this last: it may have to compile the checker first.
         """
         judgement = self.monitor.linearizable(self.say, restored)
-        self.internal.add_requirement(rules.linearizable(judgement, restored))
+        self.record.add_requirement(rules.linearizable(judgement, restored))
 
     def require_seen[T](
         self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float
@@ -692,11 +733,11 @@ class Lab:
         began_at = self.now()
         try:
             with live_line.showing(live_line.describe_wait(text)):
-                self.internal.expect_quietly(read, check, within=within)
+                self.poll(read, check, within=within)
         except TimedOut as error:
             requirement = Requirement(text, "; ".join(error.evidence), False)
             may_be_slowness = timeouts.ran_out_of_time(error)
-            self.internal.add_requirement(
+            self.record.add_requirement(
                 requirement, [(began_at, self.now())] if may_be_slowness else ()
             )
             return False

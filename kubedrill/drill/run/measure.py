@@ -5,7 +5,6 @@ report.
 """
 
 from kubedrill.cluster.config.quantities import parse_duration
-from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.run import Scenario, workload
@@ -67,9 +66,6 @@ def _measure(lab: Lab, seconds: float) -> None:
         lab.say("Ctrl-C has ended the measurement")
     lab.verify()
     _report_outages(lab)
-    excuse = lab.internal.ask_for_excuse(Wait(0, lab.now()))
-    if excuse:
-        lab.say(f"outages may be caused by the host: {excuse}")
     # The only requirement: no write that the API has acknowledged is lost.
     lab.require_writes()
 

@@ -14,17 +14,13 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
 
-class InternalsView(Protocol):
-    """`LabInternals`, for the modules that it imports."""
+class RecordView(Protocol):
+    """`LabRecord`, for the modules that it imports."""
 
     facts: dict[str, str]
     pause: Callable[[str], None] | None
 
     def notice_failure(self, failure: str, unrecorded: CheckedDemand | None = None) -> None: ...
-
-    def expect_quietly[T](
-        self, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float
-    ) -> T: ...
 
     def windows(self) -> list[Window]: ...
 
@@ -49,7 +45,12 @@ class Observer(Protocol):
     shared: bool
 
     @property
-    def internal(self) -> InternalsView: ...
+    def record(self) -> RecordView: ...
+
+    def poll[T](
+        self, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float
+    ) -> T:
+        """As `Lab.poll`."""
 
     def kubectl(self, *arguments: str, check: bool = ...) -> Result:
         """As `Lab.kubectl`."""

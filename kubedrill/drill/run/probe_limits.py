@@ -3,7 +3,7 @@
 import contextlib
 import math
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import (
@@ -16,11 +16,13 @@ from kubedrill.drill.judge import (
 from kubedrill.drill.judge.dns_outages import DNS_PROBE
 from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.drill.judge.measurement import from_stored
+from kubedrill.drill.judge.measurements import ProbeConditions
 from kubedrill.drill.judge.quorum import Explanation
 from kubedrill.drill.judge.record import CheckedDemand, LimitDemand
 from kubedrill.drill.judge.recoveries import Period
+from kubedrill.drill.judge.services.record import ProbeLimit
 from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Requirement, Window
-from kubedrill.drill.run.observer import InternalsView
+from kubedrill.drill.run.observer import RecordView
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
 from kubedrill.system.errors import KubedrillError
@@ -29,14 +31,6 @@ from kubedrill.system.errors import KubedrillError
 NODE_PORT_PROBE = "service"
 POD_SERVICE_PROBE = "pod-service"
 HELLO_PROBES = (NODE_PORT_PROBE, POD_SERVICE_PROBE)
-
-
-class UserLimit(NamedTuple):
-    """A limit from the flag `--within`. `kind` is what it limits, such as DOWNTIME."""
-
-    probe: str
-    kind: str
-    at_most: float
 
 
 class SampledRun(Protocol):
@@ -52,7 +46,7 @@ class SampledRun(Protocol):
     def figures(self, probe: str) -> ProbeFigures: ...
 
     @property
-    def internal(self) -> InternalsView: ...
+    def record(self) -> RecordView: ...
 
 
 class ProbeLimits:
@@ -61,6 +55,7 @@ class ProbeLimits:
     Args:
         list_periods: returns the periods of the run's faults and undos so far.
         never_had_pod: tells whether a probe's Service was found without any ready pod.
+        explain_untested: tells why the samples of a probe say nothing of a limit; '' if they do.
     """
 
     def __init__(
@@ -68,14 +63,16 @@ class ProbeLimits:
         lab: SampledRun,
         list_periods: Callable[[], Sequence[Period]],
         never_had_pod: Callable[[str], bool],
+        explain_untested: Callable[[str], str],
     ) -> None:
+        self._explain_untested = explain_untested
         self._never_had_pod = never_had_pod
         self._lab = lab
         self._list_periods = list_periods
         # The user's limits. The runner checks those that are still here at the end of the run.
-        self.user_limits: list[UserLimit] = []
-        # The limits of a rehearsal's present event. Its own judge checks them at the end.
-        self.event_limits: list[UserLimit] = []
+        self.user_limits: list[ProbeLimit] = []
+        # The limits of the present event, which only `notice_missed` needs before the end.
+        self.event_limits: list[ProbeLimit] = []
         # The periods in which a setting of the cluster made requests to the API fail.
         self.api_explanations: list[Explanation] = []
         # Further periods whose failures the drill has traced to the cluster.
@@ -83,8 +80,6 @@ class ProbeLimits:
         # How long the pods of `hello` keep serving after an eviction. Only drills that do nothing
         # worse than evict these pods set it.
         self.hello_linger_seconds = 0.0
-        # The nodes' grace period, if it was shortened for the drill.
-        self.short_grace: float | None = None
 
     def pop_user_limit(self, probe: str, kind: str, default: float) -> float:
         """Remove the user's limits of one kind on a probe, and return the strictest, or `default`.
@@ -125,7 +120,6 @@ class ProbeLimits:
         if not lab.has_probe(probe):
             return 0.0
         lab.figures(probe)  # raises if the probe has no samples
-        probe_info = lab.monitor.find_probe(probe)
         demand = LimitDemand(
             probe,
             limit,
@@ -133,10 +127,19 @@ class ProbeLimits:
             in_a_row,
             counts_failures,
             shutdown_seconds=self.hello_linger_seconds if probe in HELLO_PROBES else 0,
+            conditions=self.describe_conditions(probe),
+        )
+        return from_stored(lab.record.add_limit(demand).found["measured"])
+
+    def describe_conditions(self, probe: str) -> ProbeConditions:
+        monitor = self._lab.monitor
+        probe_info = monitor.find_probe(probe)
+        return ProbeConditions(
             traced=tuple(self._list_traced_failures(probe_info)),
             needs_names=self._needs_names(probe_info),
+            why_untested=self._explain_untested(probe),
+            why_unsampled=monitor.explain_missing_requests(probe),
         )
-        return from_stored(lab.internal.add_limit(demand).found["measured"])
 
     def _list_traced_failures(self, probe: ProbeInfo) -> list[Explanation]:
         """Return the times in which the drill has found the cause of a probe's failures."""
@@ -170,17 +173,17 @@ class ProbeLimits:
         fault_in_place = None if of_undo else period.in_place
         limit = RequestLimit(RECOVERY_TIME, at_most, window, fault_in_place)
         sampling = limits.Sampling(
-            lab.monitor.find_probe(probe), lab.now(), load=lab.internal.host_load()
+            lab.monitor.find_probe(probe), lab.now(), load=lab.record.host_load()
         )
         return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
 
-    def notice_missed(self, foreseen: Iterable[UserLimit], since: float) -> None:
+    def notice_missed(self, foreseen: Iterable[ProbeLimit], since: float) -> None:
         """Pause the run if the samples so far prove that one of these limits will be missed.
 
         Only an outage and a recovery can be known early. `since` is the start of the fault.
         """
         lab = self._lab
-        if not lab.internal.pause or not lab.monitor.is_sampling:
+        if not lab.record.pause or not lab.monitor.is_sampling:
             return
         probes = {probe.name: probe for probe in lab.monitor.list_probes()}
         for name, kind, at_most in foreseen:
@@ -190,7 +193,7 @@ class ProbeLimits:
                 samples = lab.monitor.samples_so_far(name)
                 until = max((sample.end for sample in samples), default=since)
                 limit = RequestLimit(kind, at_most, (since, until), since)
-                sampling = limits.Sampling(probes[name], until, load=lab.internal.host_load())
+                sampling = limits.Sampling(probes[name], until, load=lab.record.host_load())
                 result = limits.judge_limit(limit, samples, sampling)
                 if result.state == "not met":
                     what = "outage" if kind == DOWNTIME else "recovery"
@@ -199,7 +202,7 @@ class ProbeLimits:
                         f"{result.failed} requests have failed"
                     )
                     missed = CheckedDemand(requirements.missed_expectation(failure))
-                    lab.internal.notice_failure(failure, missed)
+                    lab.record.notice_failure(failure, missed)
 
     def require_recovery(
         self, probe: str, at_most: float, between: Window | None = None, when: str = ""

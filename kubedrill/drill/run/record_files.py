@@ -8,25 +8,32 @@ from kubedrill.drill.judge.load import HostLoad, LoadLog
 from kubedrill.drill.judge.record import RunRecord
 from kubedrill.drill.results import run_files
 from kubedrill.system import formats, paths
+from kubedrill.system.masking.masks import SECRETS
 
 RECORD_FILE = "record.json"
 LOAD_FILE = "load.json"
-_FORMAT = 1
+_FORMAT = 2
 
 
 def save(record: RunRecord, load: HostLoad, directory: Path) -> None:
-    content = {formats.KEY: _FORMAT, **asdict(record)}
-    run_files.write_json(directory / RECORD_FILE, json.dumps(content, default=sorted))
+    paths.write_atomically(directory / RECORD_FILE, render(record))
     paths.write_atomically(directory / LOAD_FILE, formats.find_adapter(LoadLog).dump_json(load.log))
 
 
+def render(record: RunRecord) -> str:
+    # Masked as data and not as JSON, so that no password can change the value of an enum.
+    return json.dumps({formats.KEY: _FORMAT, **asdict(SECRETS.in_data(record))}) + "\n"
+
+
 def read_record(directory: Path) -> RunRecord | None:
-    """Return the record of a run; None if a release before 0.12.0 saved the run."""
+    """Return the record of a run; None if it has none from which today's judge could judge it."""
     try:
         content = formats.read_json(directory / RECORD_FILE)
     except FileNotFoundError:
         return None
-    formats.pop_number(content, RECORD_FILE)
+    # Format 1 lacks the user's Services.
+    if formats.pop_number(content, RECORD_FILE, newest=_FORMAT) < _FORMAT:
+        return None
     record: RunRecord = run_files.from_json(RunRecord, content)
     return record
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from kubedrill.drill.judge import outages, recoveries, run_judge
 from kubedrill.drill.judge import requirements as rules
-from kubedrill.drill.judge.record import CheckedDemand, Demand, Measurements, RunRecord
+from kubedrill.drill.judge.measurements import Measurements
+from kubedrill.drill.judge.record import CheckedDemand, Demand, RunRecord
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.judge.writes import WritesCheck, lost_writes
 from kubedrill.drill.probes.write import ledger, load_found
@@ -34,7 +35,8 @@ def rejudge(directory: Path) -> tuple[Run, Run]:
         if record:
             demands = [_check_writes_again(demand, samples, directory) for demand in record.demands]
             run = judge_record(run, replace(record, demands=tuple(demands)), samples, directory)
-        run = notes.note_failed_requests(run)
+        else:
+            run = notes.note_failed_requests(run)
         with paths.staging(directory, {run_files.FILE: run_files.render(run)}):
             writer.write(run, samples, directory)
     return saved, run
@@ -67,11 +69,7 @@ def judge_record(
         history=observed.load_strictly(directory),
         events=run.events,
     )
-    judged_run = run_judge.judge_run(run, record, measured).run
-    if run.recorded.search and judged_run.verdict == "passed":
-        # The verdict of a search also rests on its other rounds.
-        return replace(judged_run, verdict=run.verdict, cause=run.cause)
-    return judged_run
+    return run_judge.judge_run(run, record, measured)
 
 
 def _check_writes_again(
@@ -133,7 +131,10 @@ def _compute_figures(
     probes = {probe.name: probe for probe in saved.lanes}
     saved_figures = {figures.lane: figures for figures in saved.figures}
     new_figures = {}
-    for name in dict.fromkeys(name for name in (*saved_figures, *samples) if name in samples):
+    # In the order of the saved report.
+    for name in {**saved_figures, **samples}:
+        if name not in samples:
+            continue
         old_figures = saved_figures.get(name)
         end_of_sampling = last_response
         if old_figures is not None and old_figures.until is not None:

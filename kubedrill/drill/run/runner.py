@@ -3,14 +3,13 @@
 import contextlib
 import secrets
 import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.images.saved import loaded as saved_builds
@@ -18,19 +17,20 @@ from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.undo import interruptions
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge import run_judge
+from kubedrill.drill.judge.record import RunRecord
 from kubedrill.drill.judge.verdict import Ending
-from kubedrill.drill.judge.words import notes
 from kubedrill.drill.report import writer
 from kubedrill.drill.results import live, run_directories
 from kubedrill.drill.results.live import DrillProgress, Live
-from kubedrill.drill.results.run import Run, RunInvocation, Sample
+from kubedrill.drill.results.run import Run, RunInvocation
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.caretaker import Caretaker, NoCleanUp
 from kubedrill.drill.run.checks import trust
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.output import repeat_command, result_screen
 from kubedrill.drill.run.output.narrator import Narrator
-from kubedrill.drill.run.running import drill_call, pause, run_record, wind_down
+from kubedrill.drill.run.running import conclusion, drill_call, pause, run_record, wind_down
+from kubedrill.drill.run.running.conclusion import JudgedRun
 from kubedrill.drill.run.running.pause import OnFailure
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.user_services.watching import Watching
@@ -100,23 +100,16 @@ WITHOUT_CLEAN_UP = Parts(Lab, Monitor, NoCleanUp)
 
 @dataclass(frozen=True)
 class Measured:
-    """A run whose faults are undone, and that is not saved yet.
+    """A run whose faults are undone, and that is judged, but not saved yet.
 
     Args:
-        run: judged by the drill's own requirements. Its reason lacks the notes.
-        doubts: why the samples cannot be trusted.
-        keep: saves the run with its final verdict, and the cluster's logs if it has not passed.
-        pass_doubts: those of the `doubts` that only keep the run from passing.
+        keep: saves the run with its record, and the cluster's logs if it has not passed.
     """
 
-    run: Run
+    judged: JudgedRun
     directory: Path
-    samples: Mapping[str, Sequence[Sample]]
-    ending: Ending
-    doubts: tuple[str, ...]
-    keep: Callable[[Run], None]
-    pass_doubts: tuple[str, ...] = ()
-    blocked: tuple[BlockedTarget, ...] = ()
+    is_interrupted: bool
+    keep: Callable[[Run, RunRecord], None]
 
 
 def run(
@@ -167,10 +160,11 @@ def run(
             on_failure=on_failure,
         )
         with measuring as measured:
-            invocation = replace(measured.run.invocation, cluster_flags=tuple(cluster_flags))
-            final_run = replace(notes.note_failed_requests(measured.run), invocation=invocation)
+            whole = conclusion.conclude([measured.judged])
+            invocation = replace(whole.run.invocation, cluster_flags=tuple(cluster_flags))
+            final_run = replace(whole.run, invocation=invocation)
             final_run = repeat_command.add_to_run(final_run, measured.directory)
-            measured.keep(final_run)
+            measured.keep(final_run, whole.record)
             kept_run = final_run
             if summary:
                 result_screen.show(final_run, measured.directory, console)
@@ -192,13 +186,17 @@ def measure(
     is_cluster_temporary: bool = False,
     entry: str = "",
     on_failure: OnFailure = _GO_ON,
+    holder: str = "",
 ) -> Iterator[Measured]:
     """Run a drill, and yield the unsaved result. Clean up the cluster after the block.
 
-    The caller may adjust the verdict, and then saves the run with `Measured.keep`.
+    The caller saves the run with `Measured.keep`.
+
+    Args:
+        holder: names the run to another command that wants the same cluster; '' for the drill.
     """
     with (
-        lock_cluster(cluster.spec.name, _describe_for_lock(drill)),
+        lock_cluster(cluster.spec.name, holder or f"the drill {drill.name}"),
         contextlib.ExitStack() as stack,
     ):
         parts = parts or Parts(Lab, Monitor, Caretaker)
@@ -234,7 +232,7 @@ def measure(
             caretaker = parts.caretaker(cluster, console)
             caretaker.entry = entry
             if on_failure.pauses:
-                lab.internal.pause = partial(pause.await_enter, lab, console)
+                lab.record.pause = partial(pause.await_enter, lab, console)
             with (
                 interruptions.during_drill(is_cluster_temporary=is_cluster_temporary),
                 monitor.recorder.watching_api(clock.convert_wall_time),
@@ -251,13 +249,13 @@ def measure(
                     watching or Watching(),
                     is_cluster_temporary,
                 )
-            keeps_objects = is_cluster_temporary and measured.ending.is_interrupted
+            keeps_objects = is_cluster_temporary and measured.is_interrupted
 
-            def keep(final_run: Run) -> None:
+            def keep(final_run: Run, record: RunRecord) -> None:
                 nonlocal keeps_objects
-                measured.keep(final_run)
-                if final_run.verdict == "failed":  # a rehearsal has a judge of its own
-                    lab.internal.notice_failure(final_run.bare_reason)
+                measured.keep(final_run, record)
+                if final_run.verdict == "failed":  # perhaps by a limit that only the judge has seen
+                    lab.record.notice_failure(final_run.bare_reason)
                 if final_run.verdict != "passed" and on_failure.keeps and is_cluster_temporary:
                     keeps_objects = True
 
@@ -268,7 +266,7 @@ def measure(
                 if not keeps_objects:
                     with live_line.waiting_for("the removal of the drill's objects"):
                         caretaker.clear(lab)
-    if measured.ending.is_interrupted:
+    if measured.is_interrupted:
         raise KeyboardInterrupt
 
 
@@ -285,11 +283,6 @@ def setting_up(cluster: Cluster, console: Console) -> Iterator[Lab]:
         narrator = Narrator(clock.now, console.say)
         lab = Lab(cluster, monitor, Journal.of(cluster.spec.name), narrator, clock.now)
         yield lab
-
-
-def _describe_for_lock(drill: Scenario) -> str:
-    """Name the run for the error that another command gets if it wants the same cluster."""
-    return "a rehearsal" if drill.name == "rehearse" else f"the drill {drill.name}"
 
 
 def _sample_and_judge(
@@ -309,29 +302,30 @@ def _sample_and_judge(
         drill_ending = _prepare_and_call(drill, caretaker, lab, watching)
         record = wind_down.finish(drill_ending, caretaker, lab, watching)
 
-    trust.require_sound_run(lab, clock.jumps())
+    clock_doubts = trust.list_doubts(lab, clock.jumps())
     run_record.note_limits_of_kube_proxy(lab, caretaker.plugin)
     narrator.end()
     cpu_usage = stopwatch.taken()
     if cpu_usage.words:
         lab.fact("the host's CPU was", cpu_usage.words)
-    is_cut_short = record.ending.is_interrupted and record.ending.untrustworthy
+    is_cut_short = record.ending.is_interrupted and record.ending.doubt is not None
     invocation = RunInvocation(is_cluster_temporary=is_cluster_temporary, is_cut_short=is_cut_short)
     unjudged_run = run_record.build(drill, caretaker, lab, narrator, clock)
-    record = replace(record, demands=tuple(lab.internal.demands))
-    # The judge gets just what is saved for `report --again`.
-    measured = replace(lab.internal.read_measurements(), events=unjudged_run.events)
-    judged = run_judge.judge_run(replace(unjudged_run, invocation=invocation), record, measured)
-    keep = partial(
-        run_record.save, caretaker, lab, parts.pages, directory, cpu_usage, record, measured
+    record = replace(
+        record,
+        demands=tuple(lab.record.demands),
+        doubts=(*record.doubts, *clock_doubts),
+        accepted=tuple(lab.record.accepted_omissions),
     )
-    is_interrupted = drill_ending.is_interrupted or judged.ending.is_interrupted
-    ending = replace(judged.ending, is_interrupted=is_interrupted)
-    reasons = tuple(doubt.reason for doubt in judged.doubts)
-    pass_doubts = tuple(doubt.reason for doubt in judged.doubts if doubt.voids_nothing)
-    samples = lab.monitor.samples()
-    blocked = tuple(lab.internal.blocked_targets or ())
-    return Measured(judged.run, directory, samples, ending, reasons, keep, pass_doubts, blocked)
+    # The judge gets just what is saved for `report --again`.
+    measured = replace(lab.record.read_measurements(), events=unjudged_run.events)
+    judged_run = run_judge.judge_run(replace(unjudged_run, invocation=invocation), record, measured)
+    for requirement in judged_run.requirements[len(record.demands) :]:
+        narrator.requirement(requirement)
+    judged = JudgedRun(replace(judged_run, steps=tuple(narrator.steps)), record, measured)
+    keep = partial(run_record.save, caretaker, lab, parts.pages, directory, cpu_usage, measured)
+    is_interrupted = drill_ending.is_interrupted or record.ending.is_interrupted
+    return Measured(judged, directory, is_interrupted, keep)
 
 
 def _prepare_and_call(

@@ -5,8 +5,8 @@ import re
 from kubedrill.cluster.kube import client
 from kubedrill.cluster.operate.membership.drain import DrainFailed
 from kubedrill.drill.judge import failures
-from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import DrillStop
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.system.errors import CommandFailed, KubedrillError, NoAnswer, TimedOut
 
 # How kubectl, etcdctl, curl and the API say that their own time limit has passed.

@@ -14,7 +14,6 @@ from kubedrill.drill.run import workload
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.controllers import workloads
 from kubedrill.drill.run.lab import Lab, names
-from kubedrill.drill.run.user_services import production_timers
 from kubedrill.drill.search import absences, patience, roles
 from kubedrill.drill.search.absences import Absence
 from kubedrill.drill.search.roles import Holders, Victim
@@ -131,7 +130,7 @@ class ComebackCheck:
             return frozenset()
         hit_pods = {f"{victim.namespace}/{victim.pod}" for victim in victims}
         probes = {limit.probe for limit in self._limits}
-        for service in lab.internal.services.list_selectors():
+        for service in lab.services.list_selectors():
             selector = ",".join(map("=".join, service.labels.items()))
             pods = lab.api.pods(service.namespace, selector)
             spared = [pod for pod in pods if f"{pod.namespace}/{pod.name}" not in hit_pods]
@@ -193,17 +192,15 @@ class ComebackCheck:
         lab = self._lab
         when = f"in step {index + 1} of this run"
         known = len(lab.requirements)
-        for limit in self._limits:
-            probe, kind, at_most = limit
+        for probe, kind, at_most in self._limits:
             if probe not in step.limited_probes:
                 continue
+            in_step = RequestLimit(kind, at_most, step.window)
+            lab.services.add_other_limit(probe, in_step)
             if kind == RECOVERY_TIME:
                 lab.probe_limits.require_recovery(probe, at_most, step.window, when)
             else:
-                in_step = RequestLimit(kind, at_most, step.window)
                 lab.probe_limits.require(probe, in_step, when)
-            if lab.probe_limits.short_grace:
-                production_timers.check_limit(lab, limit, lab.probe_limits.short_grace, step.window)
         is_missed = any(item.state == "not met" for item in lab.requirements[known:])
         if is_missed and self.first_miss is None:
             self.first_miss = index

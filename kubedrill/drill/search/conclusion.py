@@ -7,7 +7,9 @@ from typing import Literal, NamedTuple
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import writer
 from kubedrill.drill.results import run_files
+from kubedrill.drill.results.doubts import Doubt, DoubtKind
 from kubedrill.drill.results.run import Run, SearchRecord, Verdict
+from kubedrill.drill.run import record_files, rejudge
 from kubedrill.drill.search.method import Exploration, Shortest
 from kubedrill.system import paths
 from kubedrill.system.terminal.console import several
@@ -98,7 +100,6 @@ def build_run(result: SearchResult, advice: str) -> Run:
     return replace(
         run,
         verdict=result.verdict,
-        cause=run.cause or ("other" if result.verdict == "inconclusive" else ""),
         remarks=(*run.remarks, *_note_other_rounds(result)),
         facts={**run.facts, "the steps of the search": _describe_rounds(exploration)},
         recorded=replace(run.recorded, search=record),
@@ -107,11 +108,21 @@ def build_run(result: SearchResult, advice: str) -> Run:
     )
 
 
-def save(run: Run, directory: Path) -> None:
-    """Rewrite the report of a round. If that fails, its old files stay."""
+def save(run: Run, directory: Path) -> Run:
+    """Rewrite the report of a round, and return its run. If that fails, its old files stay."""
     samples = {item.lane: run_files.read_samples(directory, item.lane) for item in run.figures}
-    with paths.staging(directory, {run_files.FILE: run_files.render(run)}):
+    contents = {}
+    record = record_files.read_record(directory)
+    # The round may have passed, but the search is incomplete.
+    if record and run.verdict == "inconclusive" and not run.cause:
+        doubt = Doubt(DoubtKind.INCOMPLETE, run.recorded.search.sentence)
+        record = replace(record, doubts=(*record.doubts, doubt))
+        run = rejudge.judge_record(run, record, samples, directory)
+        contents[record_files.RECORD_FILE] = record_files.render(record)
+    contents[run_files.FILE] = run_files.render(run)
+    with paths.staging(directory, contents):
         writer.write(run, samples, directory)
+    return run
 
 
 def _note_other_rounds(result: SearchResult) -> list[str]:

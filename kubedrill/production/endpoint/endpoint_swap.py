@@ -14,13 +14,13 @@ from typing import Any
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.firewall.rules import KERNEL_NEEDS
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.cluster.twin.running import shape
 from kubedrill.drill.faults.injection import inject
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.extension import Extension, RunOptions
 from kubedrill.drill.run.lab import Lab
+from kubedrill.drill.run.twins import shape
 from kubedrill.production.endpoint import causes, directory, install, layout, programs, running
 from kubedrill.production.endpoint.directory import SetUp
 from kubedrill.production.endpoint.syntax import HAPROXY
@@ -142,7 +142,7 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
             with contextlib.suppress(KubedrillError):  # a node may still be off
                 # Read which node had the floating address when, before the undo removes the
                 # programs.
-                endpoint.read_holders(lab.internal.spans)
+                endpoint.read_holders(lab.record.spans)
             lab.say("giving the cluster its own load balancer again")
 
 
@@ -181,7 +181,7 @@ def _await_working_endpoint(lab: Lab) -> None:
             evidence = [*log[-5:], *endpoint.run_checks(host)]
         raise _build_setup_error(f"{program} stopped on {host.node}", evidence)
     try:
-        lab.internal.expect_quietly(
+        lab.poll(
             lab.api.readyz, lambda response: (response == "ok", response), within=_START_SECONDS
         )
     except TimedOut as error:
@@ -190,7 +190,7 @@ def _await_working_endpoint(lab: Lab) -> None:
             f"the API does not work through {endpoint.layout.name}", evidence
         ) from error
     try:
-        lab.internal.expect_quietly(
+        lab.poll(
             endpoint.list_failing_checks, lambda failing: (not failing, ""), within=_START_SECONDS
         )
     except TimedOut as error:
@@ -211,7 +211,7 @@ def _restart_clients(lab: Lab) -> None:
     def list_unsynced() -> list[str]:
         return [node.name for node in proxy_nodes if not _has_synced(node)]
 
-    lab.internal.expect_quietly(
+    lab.poll(
         list_unsynced,
         lambda unsynced: (not unsynced, ", ".join(unsynced)),
         within=90,

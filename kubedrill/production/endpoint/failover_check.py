@@ -15,8 +15,9 @@ from kubedrill.drill.faults.pods import FreezePod
 from kubedrill.drill.judge import recoveries
 from kubedrill.drill.judge.findings import failovers
 from kubedrill.drill.judge.findings.failovers import PROBES
-from kubedrill.drill.judge.limits import RECOVERY_TIME, Doubt, RequestLimit
+from kubedrill.drill.judge.limits import RECOVERY_TIME, RequestLimit
 from kubedrill.drill.judge.verdict import InterruptedWithResults, Unmet
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.run import Failover, Recovery, Requirement, Window
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.lab import Lab
@@ -137,7 +138,7 @@ class FailoverCheck:
             )
             detail = f"it was interrupted after {several(len(self._played_faults), 'fault')}"
             unfinished = Requirement("the drill runs to its end", detail, False, undecided="other")
-            self._lab.internal.add_requirement(unfinished)
+            self._lab.record.add_requirement(unfinished)
             # Suppress errors: they would replace the interruption, and the next drill would start.
             with contextlib.suppress(KubedrillError):
                 self.require_recoveries()
@@ -151,7 +152,7 @@ class FailoverCheck:
         lab = self._lab
         endpoint = self._endpoint
         lab.verify()
-        endpoint.read_holders(lab.internal.spans)
+        endpoint.read_holders(lab.record.spans)
         if endpoint.floats:
             self._require_one_holder()
         limited_failovers = []
@@ -180,7 +181,7 @@ class FailoverCheck:
                 self._await_probes_succeed(
                     max(_LONGEST_FAULT_SECONDS - least_seconds, *self._limits.values())
                 )
-        played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.internal.span())
+        played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.record.span())
         lab.hold(1)  # the last requests of the fault are still open
         self._played_faults.append(played)
 
@@ -257,7 +258,7 @@ class FailoverCheck:
     def _await_one_holder(self) -> bool:
         """Wait up to 10 s for exactly one active node. Return whether that happened."""
         with contextlib.suppress(TimedOut):
-            self._lab.internal.expect_quietly(
+            self._lab.poll(
                 self._endpoint.list_active, lambda nodes: (len(nodes) == 1, ""), within=10
             )
             return True
@@ -270,9 +271,7 @@ class FailoverCheck:
             return [probe for probe in PROBES if not self._lab.monitor.has_recovered(probe)]
 
         with contextlib.suppress(TimedOut), live_line.waiting_for("requests to stop failing"):
-            self._lab.internal.expect_quietly(
-                list_failing, lambda probes: (not probes, ""), within=seconds
-            )
+            self._lab.poll(list_failing, lambda probes: (not probes, ""), within=seconds)
             return True
         return False
 
@@ -287,7 +286,7 @@ class FailoverCheck:
         last_end = self._began_at
         if self._played_faults:
             _, last_end = self._played_faults[-1].span
-        for start, _ in self._lab.internal.windows():
+        for start, _ in self._lab.record.windows():
             if start > last_end:
                 excused_windows.append((start, math.inf))
 
@@ -374,7 +373,7 @@ class FailoverCheck:
         """
         limits = failovers.list_limits(self._lab.requirements, when)
         return any(
-            requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE
+            requirement.state == "not met" or requirement.found["doubt"] == DoubtKind.CLOSE
             for requirement in limits
         )
 

@@ -74,6 +74,7 @@ class RunbookFiles:
         named: for each path in a playbook's arguments, as the user wrote it, the path here.
         sourced: the copied files that a script sources.
         missing: a sentence for each file that a script sources, and may not get.
+        missing_paths: the paths of those files, as far as they are known.
         unknown_sources: those of them for which only a run can tell.
     """
 
@@ -85,6 +86,7 @@ class RunbookFiles:
     named: dict[str, str] = field(default_factory=dict)
     sourced: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
+    missing_paths: list[str] = field(default_factory=list)
     unknown_sources: list[str] = field(default_factory=list)
 
     def locate(self, path: str = ".", below: str = ansible_call.FILES_DIR) -> str:
@@ -285,6 +287,7 @@ class _FileReader:
                 if str(source.path) not in _SYSTEM_FILES:
                     advice = "name it relative to the script"
                     files.missing.append(f"{command} {source.path}, which is not copied; {advice}")
+                    files.missing_paths.append(str(source.path))
                 continue
             sourced = Path(os.path.normpath(files.directory / source.path))
             path = self._to_path(sourced)
@@ -293,6 +296,7 @@ class _FileReader:
             reason = self._add_sourced_file(sourced)
             if reason:
                 files.missing.append(f"{command} {path}, which {reason}")
+                files.missing_paths.append(path)
             else:
                 files.sourced.append(path)
                 content = files.contents[self._to_path(sourced.resolve())]

@@ -11,8 +11,8 @@ import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.nodes.docker.docker_client import Docker
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.production.runbook import (
     ansible_call,
     ansible_image,
@@ -65,7 +65,7 @@ class LoadedRunbook:
     made_groups: Sequence[str] = ()
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
-    omissions: Sequence[RunOmission] = ()
+    omissions: Sequence[Doubt] = ()
     task_count: int = 0
 
 
@@ -112,9 +112,9 @@ def load(
         notes=notes,
         warnings=[*files.missing, *_require_checked(planned_work, checked_work)],
         omissions=[
-            RunOmission("file", "", sentence)
+            Doubt("file", sentence)
             if sentence in files.unknown_sources
-            else RunOmission("sourced", "sourced", sentence)
+            else Doubt("sourced", sentence, "sourced")
             for sentence in files.missing
         ],
         task_count=len(re.findall(r"(?m)^[ \t]*[^\s#]", text)),
@@ -333,7 +333,7 @@ def _describe_inventory(
 
 def list_limit_omissions(
     nodes: Sequence[InventoryNode], within_limit: Collection[str] | None, inventory: UserInventory
-) -> list[RunOmission]:
+) -> list[Doubt]:
     """Return the nodes that are not `within_limit`, as one omission. Raise if that is all.
 
     A limit to whole roles is like a play for these roles. A limit to some nodes of a role can hide
@@ -349,13 +349,11 @@ def list_limit_omissions(
     text = f"--limit leaves out {', '.join(node.key for node in left_out)}"
     selected_roles = {node.role for node in nodes if node.name in within_limit}
     if any(node.role in selected_roles for node in left_out):
-        return [
-            RunOmission("limit", _LIMIT_OMISSION, f"{text}, so a run on all nodes is not tested")
-        ]
-    return [RunOmission("roles", "", f"{text}; the verdict is for a run on the other nodes")]
+        return [Doubt("limit", f"{text}, so a run on all nodes is not tested", _LIMIT_OMISSION)]
+    return [Doubt("roles", f"{text}; the verdict is for a run on the other nodes")]
 
 
-def describe_limit(omission: RunOmission) -> str:
+def describe_limit(omission: Doubt) -> str:
     """Return the warning that precedes a run."""
     if not omission.name:
         return omission.text

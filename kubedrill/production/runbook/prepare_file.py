@@ -87,7 +87,9 @@ def _place(own: RunbookFiles, base: RunbookFiles) -> tuple[RunbookFiles, Runbook
     needed = [own.directory / path for path in (own.main, *own.sourced)]
     main, *sourced = [os.path.relpath(file, base.directory) for file in needed]
     if all(path in base.contents for path in (main, *sourced)):
-        shared = replace(base, main=main, sourced=sourced, missing=own.missing)
+        shared = replace(
+            base, main=main, sourced=sourced, missing=own.missing, missing_paths=own.missing_paths
+        )
         return _link_variables(shared, base.main), None
     start = own.locate(below=_SUBDIRECTORY)
 
@@ -102,6 +104,7 @@ def _place(own: RunbookFiles, base: RunbookFiles) -> tuple[RunbookFiles, Runbook
         left_out=base.left_out | {move(path): reason for path, reason in own.left_out.items()},
         sourced=[move(path) for path in own.sourced],
         missing=own.missing,
+        missing_paths=own.missing_paths,
     )
     return _link_variables(joined, base.main), own
 

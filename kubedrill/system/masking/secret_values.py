@@ -22,8 +22,8 @@ _COMMON_WORDS = """
     error fail failed failed-job failure fault file finished harm heal hit inconclusive interrupted
     kept known limit load-balancer measured new no node-traffic nodes not object ok old-version
     other others packages passed played plugin pod-traffic procedure read record request roles run
-    running say service setting sourced suffers timers undecided undo unknown unread unread-kubelets
-    untested up verify version wait watch write zones
+    running say service setting shape sourced suffers timers undecided undo unknown unread
+    unread-kubelets untested up verify version wait watch write zones
 """
 COMMON_WORDS = frozenset(_COMMON_WORDS.split())
 

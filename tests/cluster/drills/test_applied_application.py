@@ -22,7 +22,7 @@ def run_drill(*arguments: str) -> Run:
     (drill,) = json.loads(result.stdout)["drills"]
     if drill["cause"] == "busy":
         pytest.skip(f"{annotations.NO_VERDICT}: {drill['reason']}")
-    return run_files.load(Path(drill["report"]).parent)
+    return run_files.load(Path(drill["page"]).parent)
 
 
 def test_a_drain_tests_only_the_pod_on_its_node() -> None:

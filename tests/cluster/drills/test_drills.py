@@ -96,7 +96,7 @@ def hello_then_failover(lab: Lab) -> None:
     function("hello").__globals__["require_working_network"](lab, first, second)
     call_from_the_old_port(lab)
     function("ha-failover")(lab)
-    first_fault = lab.internal.spans[0].injected
+    first_fault = lab.record.spans[0].injected
     for lane in ("service", "pod-service", "pod-dns"):
         lab.require_downtime(
             lane, 0, between=(first_fault - 7, first_fault - 2), when="before any fault"

@@ -151,7 +151,7 @@ def test_a_job_that_fails_without_its_server_leaves_no_verdict(
     assert server.calls == set()
     assert run.verdict == "inconclusive"
     assert f"--reach {server.address}" in run.reason
-    assert run.rehearsal.blocked
+    assert run.table.blocked
 
 
 @pytest.mark.usefixtures("confined")

@@ -17,10 +17,9 @@ from workload import kubectl
 from kubedrill.apps.rehearsal.install import site
 from kubedrill.apps.rehearsal.plan import rehearsal_plan
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.apps.rehearsal.report import again
 from kubedrill.cluster.operate.cluster import Cluster, Platform
 from kubedrill.drill.results import run_files
-from kubedrill.drill.run import runner
+from kubedrill.drill.run import rejudge, runner
 from kubedrill.system import shell
 from kubedrill.system.terminal.console import Console
 
@@ -51,7 +50,7 @@ def test_planted_weaknesses_are_found_and_the_fixes_remove_them(
     assert not [step for step in run.steps if "CoreDNS moves" in step.text], (
         "it started on a worker"
     )
-    web = row(run.rehearsal.cells, "default/web")
+    web = row(run.table.cells, "default/web")
     assert [web[event].state for event in MOVES] == 4 * ["failed"]
     assert "no-readiness" in web["rollout"].rules
     assert "one-replica" in web["node-failure"].rules
@@ -59,7 +58,7 @@ def test_planted_weaknesses_are_found_and_the_fixes_remove_them(
         "with production's timers it would be down for about 6 minutes" in web["node-failure"].notes
     )
     demand(run_files.load(tmp_path / "with-fixes"), "passed")
-    fixed = row(run.rehearsal.with_fixes, "default/web")
+    fixed = row(run.table.with_fixes, "default/web")
     assert [fixed[event].state for event in MOVES] == 4 * ["ok"]
 
 
@@ -67,8 +66,8 @@ def test_a_sound_etcd_passes_and_keeps_its_data(lab: Cluster, tmp_path: Path) ->
     file = with_etcd_of(lab, SAMPLES / "etcd" / "etcd.yaml", tmp_path)
     run = rehearse(tmp_path, f"--filename={file}", f"--config={SAMPLES / 'etcd' / 'rehearse.yaml'}")
     demand(run, "passed")
-    assert [row(run.rehearsal.cells, "default/etcd")[event].state for event in MOVES] == 4 * ["ok"]
-    assert [one.state for one in row(run.rehearsal.cells, "--verify").values()] == 5 * ["ok"]
+    assert [row(run.table.cells, "default/etcd")[event].state for event in MOVES] == 4 * ["ok"]
+    assert [one.state for one in row(run.table.cells, "--verify").values()] == 5 * ["ok"]
 
 
 def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
@@ -86,8 +85,8 @@ def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
     flags = (f"--image={shop.images()}", f"--config={config}", "--interval=500ms")
     run = rehearse(tmp_path, files, *flags, *events)
     demand(run, "failed")
-    assert row(run.rehearsal.cells, "default/postgres")["node-failure"].request == "your client"
-    assert "one-replica" in row(run.rehearsal.cells, "default/postgres")["node-failure"].rules
+    assert row(run.table.cells, "default/postgres")["node-failure"].request == "your client"
+    assert "one-replica" in row(run.table.cells, "default/postgres")["node-failure"].rules
     folder = max(runner.runs().glob("*-rehearse"))
     refused = [
         one.detail
@@ -97,11 +96,11 @@ def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
     assert any("connection refused" in one for one in refused), (
         "a Service that is down refuses, and does not hang"
     )
-    api = row(run.rehearsal.cells, "default/api")
+    api = row(run.table.cells, "default/api")
     assert "it needs default/postgres, whose requests failed, too" in api["node-failure"].notes
     assert (
         api["dependency"].state,
-        row(run.rehearsal.cells, "default/web")["dependency"].state,
+        row(run.table.cells, "default/web")["dependency"].state,
     ) == (
         "suffers",
         "ok",
@@ -141,10 +140,10 @@ def test_a_kernel_that_cannot_close_sockets_costs_one_event(
     assert set(runner.runs().glob("*-rehearse")) == runs_before
 
     run = rehearse(tmp_path, *flags, "--accept=event:dependency")
-    if not run.rehearsal.by_cells:  # it broke off, which only a busy machine excuses
+    if not run.table.by_cells:  # it broke off, which only a busy machine excuses
         demand(run, "passed")
-    assert "the kernel cannot close sockets" in run.rehearsal.left_out["dependency"]
-    assert list(row(run.rehearsal.cells, "default/web")) == ["rollout", "drain", "node-failure"]
+    assert "the kernel cannot close sockets" in run.table.left_out["dependency"]
+    assert list(row(run.table.cells, "default/web")) == ["rollout", "drain", "node-failure"]
 
 
 def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None:
@@ -162,7 +161,7 @@ def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None
     assert objects() == before
     known = rehearse(tmp_path / "again", *words, f"--baseline={tmp_path / 'first' / 'report.json'}")
     demand(known, "passed")
-    assert [one.state for one in known.rehearsal.cells] == ["known"]
+    assert [one.state for one in known.table.cells] == ["known"]
     kubectl(lab, "create", "service", "clusterip", "web", "--tcp=81")
     refused = rehearse(tmp_path / "refused", *words)
     assert "the cluster has Service web already" in refused.reason
@@ -202,9 +201,9 @@ def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(
     )
     run = rehearse(tmp_path / "out", f"--filename={file}", *flags, cwd=tmp_path)
     demand(run, "failed")
-    assert row(run.rehearsal.cells, "default/other")["rollout"].state == "ok"
+    assert row(run.table.cells, "default/other")["rollout"].state == "ok"
     assert (tmp_path / "out" / "drill-never.html").exists()
-    _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
+    _, judged_again = rejudge.rejudge(max(runner.runs().glob("*-rehearse")))
     assert (judged_again.verdict, judged_again.reason) == ("failed", run.reason)
 
 

@@ -114,7 +114,7 @@ def test_a_webhook(
     flags = [*write_webhook(tmp_path, **fields), f"--name={loaded.spec.name}", "--timeout=45s"]
     run = rehearse(tmp_path / "out", *flags, "--event=webhook-failure")
     demand(run, "failed" if problems else "passed")
-    assert [cell.problem for cell in run.rehearsal.cells if cell.problem] == problems
+    assert [cell.problem for cell in run.table.cells if cell.problem] == problems
     left = kubectl(
         loaded, "get", "validatingwebhookconfigurations,namespaces", "--output=name"
     ).stdout

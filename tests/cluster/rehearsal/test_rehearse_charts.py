@@ -202,7 +202,7 @@ def test_the_fixes_go_through_helm(
         f"--verify={verify}",
         f"--name={lab.spec.name}",
     )
-    assert rehearse(tmp_path / "out", *flags, cwd=tmp_path).rehearsal.with_fixes
+    assert rehearse(tmp_path / "out", *flags, cwd=tmp_path).table.with_fixes
     assert (tmp_path / "seen").read_text().split() == ["0", "0", "1", "1"]
 
 

@@ -6,9 +6,8 @@ import pytest
 from rehearsing import SAMPLES, list_traces, rehearse, row, with_etcd_of
 from verdicts import demand
 
-from kubedrill.apps.rehearsal.report import again
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.run import runner
+from kubedrill.drill.run import rejudge, runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 3, "zones": 3}
@@ -21,7 +20,7 @@ def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_
     run = rehearse(tmp_path, CONFIG, f"--name={lab.spec.name}")
     assert list_traces(lab) == before
     demand(run, "passed")
-    door, client, worker = run.rehearsal.cells
+    door, client, worker = run.table.cells
     assert (door.service, door.request, door.failed) == (
         "shop.example/",
         "GET through kubedrill's Traefik",
@@ -35,7 +34,7 @@ def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_
     files = [file for file in directory.rglob("*") if file.is_file()]
     secrets = (b"open-sesame", b"b3Blbi1zZXNhbWU")
     assert not [file for file in files if any(secret in file.read_bytes() for secret in secrets)]
-    assert again.judge_again(directory)[1].rehearsal.cells == run.rehearsal.cells
+    assert rejudge.rejudge(directory)[1].table.cells == run.table.cells
 
 
 def test_a_failed_migration_fails_with_its_log(lab: Cluster, tmp_path: Path) -> None:
@@ -54,8 +53,8 @@ def test_the_only_pod_of_an_operator_is_hit_and_measured(lab: Cluster, tmp_path:
     )
     run = rehearse(tmp_path, *files, "--event=drain", f"--name={lab.spec.name}")
     demand(run, "failed")
-    assert [cell.service for cell in run.rehearsal.cells] == ["default/blog"]
-    assert row(run.rehearsal.cells, "default/blog")["drain"].state == "failed"
+    assert [cell.service for cell in run.table.cells] == ["default/blog"]
+    assert row(run.table.cells, "default/blog")["drain"].state == "failed"
 
 
 def test_a_slow_request_survives_only_a_patient_pod(lab: Cluster, tmp_path: Path) -> None:
@@ -66,6 +65,6 @@ def test_a_slow_request_survives_only_a_patient_pod(lab: Cluster, tmp_path: Path
     run = rehearse(
         tmp_path, f"--filename={file}", *slow, "--event=rollout", f"--name={lab.spec.name}"
     )
-    patient = row(run.rehearsal.cells, "default/patient:slow")["rollout"]
+    patient = row(run.table.cells, "default/patient:slow")["rollout"]
     assert (patient.state, patient.requests > 0) == ("ok", True)
-    assert row(run.rehearsal.cells, "default/hasty:slow")["rollout"].state == "failed"
+    assert row(run.table.cells, "default/hasty:slow")["rollout"].state == "failed"

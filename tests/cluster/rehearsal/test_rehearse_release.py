@@ -8,9 +8,8 @@ from rehearsing import EXAMPLES, SAMPLES, list_traces, rehearse, row
 from repositories import commit, write
 from verdicts import demand
 
-from kubedrill.apps.rehearsal.report import again
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.run import runner
+from kubedrill.drill.run import rejudge, runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
@@ -54,14 +53,14 @@ def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(
     assert list_traces(lab) == before
     demand(run, "passed")
     for name in ("shop.example/", "default/web", "--verify"):
-        assert [cell.state for cell in row(run.rehearsal.cells, name).values()] == ["ok", "ok"]
+        assert [cell.state for cell in row(run.table.cells, name).values()] == ["ok", "ok"]
     seen = [
         (shop / name).read_text().strip()
         for name in ("release-before", "release-after", "rollback-after")
     ]
     assert seen == ["", "job.batch pod", "job.batch"]
-    _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
-    assert judged_again.rehearsal.cells == run.rehearsal.cells
+    _, judged_again = rejudge.rejudge(max(runner.runs().glob("*-rehearse")))
+    assert judged_again.table.cells == run.table.cells
 
 
 def test_a_changed_selector_fails_with_the_reason_of_the_api(lab: Cluster, tmp_path: Path) -> None:
@@ -71,9 +70,9 @@ def test_a_changed_selector_fails_with_the_reason_of_the_api(lab: Cluster, tmp_p
         tmp_path / "out", f"--filename={new}", f"--from={old}", *EVENTS, f"--name={lab.spec.name}"
     )
     demand(run, "failed")
-    refusal, *findings = row(run.rehearsal.cells, "the event ends")["release"].notes
+    refusal, *findings = row(run.table.cells, "the event ends")["release"].notes
     assert 'Deployment "web" is invalid: spec.selector: field is immutable' in refusal
     assert "immutable-field" in findings[0]
-    web = row(run.rehearsal.cells, "default/web")
+    web = row(run.table.cells, "default/web")
     assert (web["release"].state, web["rollback"].state) == ("failed", "not played")
     assert "early-switch" in web["release"].rules

@@ -17,7 +17,7 @@ def test_only_lone_pods_fail_when_control_planes_are_cut_off(tmp_path: Path) -> 
     assert run.cluster["extraArgs"] == {"controllerManager": {"node-monitor-grace-period": "25s"}}
     assert [fault.target[-15:] for fault in run.faults] == ["control-plane-1", "control-plane-3"]
     states = {
-        name: row(run.rehearsal.cells, f"default/{name}")["zone-failure"].state
+        name: row(run.table.cells, f"default/{name}")["zone-failure"].state
         for name in ("spread", "first", "last")
     }
     assert states == {"spread": "ok", "first": "failed", "last": "failed"}

@@ -11,9 +11,8 @@ from verdicts import demand
 from workload import kubectl
 
 from kubedrill.apps.rehearsal.plan.cluster_needs import SHORT_TIMINGS
-from kubedrill.apps.rehearsal.report import again
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.run import runner
+from kubedrill.drill.run import rejudge, runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": SHORT_TIMINGS}
@@ -31,8 +30,8 @@ def test_three_members_survive_a_dead_node(lab: Cluster, tmp_path: Path) -> None
     flags = (f"--config={config}", f"--name={lab.spec.name}", "--event=node-failure")
     run = rehearse(tmp_path, f"--filename={file}", *flags)
     demand(run, "passed")
-    assert row(run.rehearsal.cells, "default/etcd")["node-failure"].state == "ok"
-    assert row(run.rehearsal.cells, "--verify")["node-failure"].state == "ok"
+    assert row(run.table.cells, "default/etcd")["node-failure"].state == "ok"
+    assert row(run.table.cells, "--verify")["node-failure"].state == "ok"
     assert [fault.name for fault in run.faults] == ["kill node"]
     assert kubectl(lab, "get", "statefulsets,pvc,pdb", "--output=name").stdout == ""
 
@@ -43,9 +42,9 @@ def test_one_member_is_down_in_a_rollout_and_loses_its_data(lab: Cluster, tmp_pa
     flags = ("--workers=2", "--event=rollout", f"--verify={WRITE_AND_READ}")
     run = rehearse(tmp_path, f"--filename={file}", *flags)
     demand(run, "failed")
-    outage = row(run.rehearsal.cells, "default/etcd")["rollout"]
+    outage = row(run.table.cells, "default/etcd")["rollout"]
     assert (outage.state, "one-replica" in outage.rules) == ("failed", True)
-    assert row(run.rehearsal.cells, "--verify")["rollout"].state == "failed"
+    assert row(run.table.cells, "--verify")["rollout"].state == "failed"
 
-    _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
-    assert (judged_again.verdict, judged_again.rehearsal.cells) == ("failed", run.rehearsal.cells)
+    _, judged_again = rejudge.rejudge(max(runner.runs().glob("*-rehearse")))
+    assert (judged_again.verdict, judged_again.table.cells) == ("failed", run.table.cells)

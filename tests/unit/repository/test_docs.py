@@ -16,6 +16,7 @@ from kubedrill import api
 from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.cli import drill_themes
 from kubedrill.cluster.kubeadm.bringup import BringUp
+from kubedrill.drill.results.doubts import EXCUSES
 from kubedrill.drill.run import discovery
 from kubedrill.system import paths
 
@@ -172,3 +173,9 @@ def test_the_manual_is_short_and_wrapped() -> None:
     assert [
         line for line in lines if len(line) > 120 and not line.startswith(("|", "    ", "!["))
     ] == []
+
+
+def test_the_manual_shows_each_excuse() -> None:
+    rows = [f"| {result} | {condition} |" for result, condition in EXCUSES.values()]
+    table = "\n".join(["| result | is undecided if |", "|---|---|", *rows])
+    assert f"\n{table}\n\n" in (paths.repository() / "docs/start/verdicts.md").read_text()

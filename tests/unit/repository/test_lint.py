@@ -116,6 +116,12 @@ def test_no_package_has_more_than_twenty_modules() -> None:
     assert large_packages - lists_of_like_things == set()
 
 
+def test_only_the_drill_package_uses_the_inside_of_a_lab() -> None:
+    sources = [*(ROOT / "kubedrill").rglob("*.py"), *(ROOT / "scenarios").rglob("*.py")]
+    outside = [source for source in sources if not source.is_relative_to(ROOT / "kubedrill/drill")]
+    assert [source for source in outside if "lab.internal" in source.read_text()] == []
+
+
 def test_no_source_expands_a_home_directory_with_pathlib() -> None:
     """`Path.expanduser` raises RuntimeError for '~unknown'. Use `paths.expand_home`."""
     sources = (ROOT / "kubedrill").rglob("*.py")

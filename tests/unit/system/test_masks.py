@@ -14,9 +14,12 @@ from urllib.parse import quote, quote_plus
 import markupsafe
 import pytest
 
-from kubedrill.apps.rehearsal import evidence
+from kubedrill.drill.judge.load import HostLoad, LoadLog
+from kubedrill.drill.judge.record import RunRecord
 from kubedrill.drill.probes.own_service import parse_url_flag
-from kubedrill.drill.results import nights, observed, run
+from kubedrill.drill.results import doubts, nights, observed, run
+from kubedrill.drill.results.doubts import Doubt, DoubtKind
+from kubedrill.drill.run import record_files
 from kubedrill.system.masking import masks
 from kubedrill.system.masking.masks import PRIVATE, SECRETS
 
@@ -141,7 +144,7 @@ def list_fixed_values(kind: object) -> set[str]:
     return set().union(*map(list_fixed_values, typing.get_args(kind)))
 
 
-@pytest.mark.parametrize("module", [run, observed, nights, evidence])
+@pytest.mark.parametrize("module", [run, observed, nights, doubts])
 def test_no_password_or_host_changes_a_fixed_value_of_a_stored_file(module: ModuleType) -> None:
     values = set()
     for kind in vars(module).values():
@@ -152,6 +155,13 @@ def test_no_password_or_host_changes_a_fixed_value_of_a_stored_file(module: Modu
         masks.register(word, "password")
         masks.register_hosts([word])
     assert not [value for value in values if PRIVATE.in_text(SECRETS.in_text(value)) != value]
+
+
+def test_no_password_changes_a_kind_in_a_record(tmp_path: Path) -> None:
+    masks.register("incomplete", "password")
+    record = RunRecord((), doubts=(Doubt(DoubtKind.INCOMPLETE, "it is incomplete"),))
+    record_files.save(record, HostLoad(LoadLog()), tmp_path)
+    assert record_files.read_record(tmp_path).doubts == (Doubt("incomplete", "it is <secret>"),)
 
 
 def test_a_host_is_masked_only_as_a_whole_name() -> None:

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from kubedrill.apps.checkup import state
 from kubedrill.apps.checkup.declaration import ALWAYS_SAFE, NAMESPACE_ADVICE, Problem, rule
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.checkup.fixes import owners
 from kubedrill.apps.checkup.fixes.changes import change_spec
 from kubedrill.apps.checkup.rules.pods import gets_second_pod
@@ -24,6 +23,7 @@ from kubedrill.cluster.manifests.budgets import Budget
 from kubedrill.cluster.manifests.label_index import selector_of
 from kubedrill.cluster.manifests.metadata import labels_of, namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.system.terminal.console import join_first
 
 _DRAIN_BLOCKS_IMPACT = (

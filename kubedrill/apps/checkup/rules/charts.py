@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping
 
 from kubedrill.apps.checkup import immutable, state
 from kubedrill.apps.checkup.declaration import Problem, rule
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import pods, references
 from kubedrill.cluster.manifests.metadata import (
@@ -22,6 +21,7 @@ from kubedrill.cluster.manifests.metadata import (
 )
 from kubedrill.cluster.manifests.objects import FieldPath, Located, format_field_path, list_hooks
 from kubedrill.cluster.manifests.workloads import CONTROLLERS, Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 
 _SERVING_KINDS = (*CONTROLLERS, "Service", "Ingress")
 _CERTIFICATE_KEY = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)

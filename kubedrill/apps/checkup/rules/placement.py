@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from kubedrill.apps.checkup import placement, state
 from kubedrill.apps.checkup.declaration import ALWAYS_SAFE, POD_SPEC_PATH, Problem, rule
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.checkup.fixes import hazards
 from kubedrill.apps.checkup.fixes.changes import change_pods
 from kubedrill.apps.checkup.placement import HOST_LABEL, PLACE_NAMES, ZONE_LABEL
@@ -17,6 +16,7 @@ from kubedrill.apps.checkup.teams import (
 )
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 
 # The key of the taint that a cordon sets, with the effect NoSchedule.
 _CORDON_TAINT = "node.kubernetes.io/unschedulable"

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from kubedrill.apps.checkup import placement, state
 from kubedrill.apps.checkup.declaration import NAMESPACE_ADVICE, POD_SPEC_PATH, Problem, rule
-from kubedrill.apps.checkup.findings import Culprit, Disruption
+from kubedrill.apps.checkup.findings import Culprit
 from kubedrill.apps.checkup.fixes import hazards
 from kubedrill.apps.checkup.fixes.changes import change_spec, in_template
 from kubedrill.apps.checkup.placement import HOST_LABEL
@@ -22,6 +22,7 @@ from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import autoscalers, ports
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 
 # Seconds after which a pod that is not ready no longer counts as starting.
 _STARTUP_SECONDS = 60

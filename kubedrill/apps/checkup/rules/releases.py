@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping
 
 from kubedrill.apps.checkup import immutable
 from kubedrill.apps.checkup.declaration import Problem, rule
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import references, routes
 from kubedrill.cluster.manifests.api_server import schemas
@@ -22,6 +21,7 @@ from kubedrill.cluster.manifests.objects import (
 from kubedrill.cluster.manifests.ports import Port, name_port, protocol_of
 from kubedrill.cluster.manifests.releases import exports
 from kubedrill.cluster.manifests.workloads import Inventory, Workload, index_workloads
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.system.terminal.console import several
 
 _MAX_QUOTED_LENGTH = 80

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from kubedrill.apps.checkup import capacity, placement, state
 from kubedrill.apps.checkup.declaration import ALWAYS_SAFE, POD_SPEC_PATH, Problem, rule
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.checkup.fixes import hazards
 from kubedrill.apps.checkup.fixes.changes import change_pods, change_spec
 from kubedrill.apps.checkup.teams import (
@@ -18,6 +17,7 @@ from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import pods, ports, settings
 from kubedrill.cluster.manifests.objects import FieldPath
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.results.disruption import Disruption
 
 # Seconds for which a terminating pod should go on serving. By then, every node has removed it from
 # the Service's endpoints.

@@ -4,7 +4,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from kubedrill.apps.rehearsal.in_drills import flags
 from kubedrill.apps.rehearsal.in_drills.flags import ApplicationFlags
 from kubedrill.apps.rehearsal.in_drills.runs import FailedInstallation, InstalledApplication
 from kubedrill.apps.rehearsal.install import installation, site
@@ -54,6 +53,8 @@ class ApplicationExtension(Extension):
                 installed = installation.install_for_drills(lab, plan, drill_site)
             except (Unmet, Inconclusive, KubedrillError) as error:
                 return [FailedInstallation(error)]
-            omissions = (*lab.internal.omissions, *flags.list_omissions(installed.plan))
-            notes = tuple(lab.internal.notes)
-        return [InstalledApplication(installed, omissions, notes, self.has_upgrade_runbook)]
+            omissions = tuple(lab.record.omissions)
+            notes = tuple(lab.record.notes)
+        return [
+            InstalledApplication(installed, drill_site, omissions, notes, self.has_upgrade_runbook)
+        ]

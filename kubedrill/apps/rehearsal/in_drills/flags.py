@@ -1,17 +1,15 @@
 """Read the application that `scenario --apply` names, as a rehearsal reads it."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any
 
-from kubedrill.apps.rehearsal.evidence import RowKind
 from kubedrill.apps.rehearsal.plan import rehearsal_plan, settings
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.apps.rehearsal.plan.settings import Settings
 from kubedrill.apps.rehearsal.play.events import EVENTS
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.manifests.sources import rendering
 from kubedrill.cluster.manifests.sources.files import SETTINGS_FILE
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
 
@@ -34,6 +32,14 @@ _USED_FIELDS = (
     "host",
     "within",
     "accept",
+    "clients",
+    "verify",
+    "slow",
+    "real_requests",
+    "controllers",
+    "reactions",
+    "directory",
+    "file_directory",
 )
 
 
@@ -81,10 +87,9 @@ class ApplicationFlags:
         used["within"] = tuple(text for text in written.within if not _names_event(text, written))
         used_settings = Settings(**used)
         plan = rehearsal_plan.read(replace(used_settings, kubernetes=kubernetes), drills=())
-        for limit in plan.limits.given:
-            if limit.row not in plan.rows.probe_pod_requests and not plan.operator_may_add_services:
-                _require_service_beside(limit.name, plan)
-        return replace(plan, omissions=[*plan.omissions, *_omit_unused(written, used_settings)])
+        # Each drill that runs on the cluster decides whether it tests controllers.
+        found = [item for item in plan.omissions if item is not rehearsal_plan.NO_CONTROLLER_DRILL]
+        return replace(plan, omissions=[*found, *_omit_unused(written, used_settings)])
 
 
 def _require_usable(path: str) -> None:
@@ -108,17 +113,7 @@ def _names_event(limit: str, written: Settings) -> bool:
     return limit.split()[0] in (*EVENTS, *written.event)
 
 
-def _require_service_beside(name: str, plan: RehearsalPlan) -> None:
-    """Raise unless a limit's name also stands for a Service, which a drill can measure."""
-    rows = {limit.row for limit in plan.limits.given if limit.name == name}
-    if rows.isdisjoint(plan.rows.probe_pod_requests):
-        raise InvalidSpec(
-            f"within: a drill measures only Services, so it cannot check the limit on {name}",
-            todo=[f"begin that limit with the event of `rehearse` that it is for: drain {name}"],
-        )
-
-
-def _omit_unused(written: Settings, used: Settings) -> list[RunOmission]:
+def _omit_unused(written: Settings, used: Settings) -> list[Doubt]:
     keys = []
     for field in fields(Settings):
         is_key = not field.name.endswith("directory")
@@ -127,15 +122,4 @@ def _omit_unused(written: Settings, used: Settings) -> list[RunOmission]:
     if not keys:
         return []
     names = ", ".join("the limits of events" if key == "within" else key for key in keys)
-    return [RunOmission("chosen", "", f"only `rehearse` uses these of {SETTINGS_FILE}: {names}")]
-
-
-def list_omissions(plan: RehearsalPlan) -> Sequence[RunOmission]:
-    """Return what a drill does not measure of an application."""
-    texts = [
-        f"{row.service} gets no requests; it only has to be ready again afterwards"
-        for row in plan.rows.filter_by_kind(RowKind.PODS)
-    ]
-    if plan.routes.all or plan.routes.broken or plan.routes.omissions:
-        texts.append("requests go to the Services directly; only `rehearse` measures routes")
-    return [*plan.rows.omissions, *(RunOmission("request", "", text) for text in texts)]
+    return [Doubt("chosen", f"only `rehearse` uses these of {SETTINGS_FILE}: {names}")]

@@ -2,7 +2,6 @@
 
 import contextlib
 
-from kubedrill.apps.rehearsal.in_drills import flags
 from kubedrill.apps.rehearsal.install import guards
 from kubedrill.apps.rehearsal.plan import foresight, preview
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
@@ -32,8 +31,11 @@ def describe(plan: RehearsalPlan, spec: ClusterSpec) -> list[str]:
             lines += [f"  {line}" for line in preview.describe_installation(manifests, objects)]
     lines.append(f"  images: {', '.join(plan.images())}")
     lines += [f"  watched: {probe.name}" for probe in plan.rows.probe_pod_requests.values()]
-    lines += [f"  left out: {item.text}" for item in (*plan.omissions, *flags.list_omissions(plan))]
+    other_rows = [row for row in plan.rows.all if row.name not in plan.rows.probe_pod_requests]
+    lines += [f"  watched: {row.name} ({row.request})" for row in other_rows]
+    lines += [f"  watched: {route.name}" for route in plan.routes.all]
+    lines += [f"  left out: {item.text}" for item in (*plan.omissions, *plan.rows.omissions)]
     if left_out:
         lines.append(f"  left out, {guards.explain_left_out(left_out)}")
-    lines += [f"  would stop it: {text}" for text in obstacles if text not in plan.routes.broken]
+    lines += [f"  would stop it: {text}" for text in obstacles]
     return lines

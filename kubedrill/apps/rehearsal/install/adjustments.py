@@ -164,10 +164,10 @@ def find_undisturbed_node(lab: Lab) -> Node:
     It is a control plane, and the pods move to another before an event takes it down. In a drill of
     controllers, it is a worker if one takes pods.
     """
-    if lab.internal.controllers.is_audited:
+    if lab.controllers.is_audited:
         nodes = lab.pod_nodes()
         return ([node for node in nodes if node.role == "worker"] or nodes)[-1]
-    spared = lab.internal.spared_node
+    spared = lab.spared_node
     return lab.node(spared) if spared else lab.control_planes()[0]
 
 
@@ -336,13 +336,13 @@ def await_system_pods(lab: Lab) -> None:
         proxies = lab.api.pods("kube-system", "k8s-app=kube-proxy")
         if any(pod.deleting or not pod.ready for pod in proxies):
             return False, "kube-proxy is still starting"
-        workers = [] if lab.internal.controllers.is_audited else names(lab.workers())
+        workers = [] if lab.controllers.is_audited else names(lab.workers())
         pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
         living = [pod for pod in pods if not pod.deleting]
         moved = all(pod.ready and pod.node not in workers for pod in living)
         return moved, "CoreDNS is still moving"
 
-    lab.internal.expect_quietly(are_ready, lambda result: result, within=60)
+    lab.poll(are_ready, lambda result: result, within=60)
 
 
 def _build_dns_patch_command(label_value: str | None) -> str:
@@ -379,9 +379,7 @@ def shorten_conntrack(lab: Lab, node: str = "") -> AbstractContextManager[object
 
 
 @contextlib.contextmanager
-def admit_probes(
-    lab: Lab, called: Collection[tuple[str, int | None]], *, leave_in_place: bool = False
-) -> Iterator[None]:
+def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterator[None]:
     """Let the probe pod, and nobody else, through the user's network policies.
 
     Args:
@@ -402,10 +400,6 @@ def admit_probes(
         return
     lab.say(f"network policies admit the probe pod: {', '.join(key.name for key in admissions)}")
     text = to_yaml(list(admissions.values()))
-    if leave_in_place:
-        lab.kubectl_retrying("apply", "--filename=-", stdin=text)
-        yield
-        return
     with apply_with_undo(lab, Objects(text)):
         yield
 

@@ -343,7 +343,7 @@ def _await_effect(lab: Lab) -> None:
     container = {"name": _NAME, "image": "none", "resources": build_resources()}
     overrides = f"--overrides={json.dumps({'spec': {'containers': [container]}})}"
     arguments = ("run", _NAME, "--image=none", overrides, namespace, "--dry-run=server")
-    lab.internal.expect_quietly(
+    lab.poll(
         lambda: lab.kubectl(*arguments, "--output=json").stdout,
         lambda pod: (_ADAPTED_ANNOTATION in pod, "it has no effect yet"),
         within=60,

@@ -61,7 +61,7 @@ class Applier:
         self._undo = undo
         self.timeout = duration(plan.settings.timeout)
         self.has_admission_policies = False
-        self._accepted_omissions = plan.limits.accepted_omissions
+        self._accepted_omissions = plan.accepted_omissions
         self._moves_dns_back = site.is_borrowed or plan.tests_controllers
         self._leave_in_place = leave_in_place
         self._is_first_installation = True
@@ -88,9 +88,7 @@ class Applier:
         excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED
         # Run prerequisites on the control plane, where no event disrupts them. A drill of
         # controllers disrupts the control plane itself, so there they stay on the workers.
-        has_spared_node = not (
-            self._site.is_for_drills or self._lab.internal.controllers.is_audited
-        )
+        has_spared_node = not (self._site.is_for_drills or self._lab.controllers.is_audited)
         if not is_judged and has_spared_node:
             may_be_hit = adjustments.has_pods_on_control_planes(self._lab)
             node = adjustments.find_undisturbed_node(self._lab).name if may_be_hit else ""
@@ -238,7 +236,7 @@ class Applier:
             self._undo.enter_context(
                 kube_proxy.request_cpu(lab, leave_in_place=not self._site.is_borrowed)
             )
-            if not lab.internal.controllers.is_audited:
+            if not lab.controllers.is_audited:
                 self._undo.enter_context(
                     adjustments.move_dns_to_control_plane(lab, move_back=self._moves_dns_back)
                 )

@@ -14,13 +14,13 @@ from kubedrill.apps.rehearsal.plan import routing
 from kubedrill.apps.rehearsal.plan.routing import TRAEFIK, PlannedRoute
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.images.nodes.store import HELLO
 from kubedrill.cluster.kube.access import rbac
 from kubedrill.cluster.operate.add_ons import conda_tools, traefik
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import manifest
 from kubedrill.drill.probes.resources import build_resources
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.errors import BuildFailed, TimedOut
 from kubedrill.system.terminal import command_log
@@ -83,10 +83,10 @@ def open_routes(
             # Download the Traefik binary, and copy it to the node.
             conda_tools.send("traefik", traefik.BINARY, [node], site.console)
             text = "Traefik serves your routes, without their annotations and filters"
-            omissions.append(RunOmission("request", "", text))
+            omissions.append(Doubt("request", text))
     except BuildFailed as error:
         text = f"routes without a controller are not measured: {error.what}"
-        omissions.append(RunOmission("untested", "traefik", text))
+        omissions.append(Doubt("untested", text, "traefik"))
         routes = [route for route in routes if not route.needs_traefik]
         traefik_routes = []
     if not routes:
@@ -220,7 +220,7 @@ def _test_routes(
 
     # A timeout is no error here: `judge_routes` reports each route that does not work.
     with contextlib.suppress(TimedOut):
-        lab.internal.expect_quietly(send, all_work, within=_START_SECONDS, every=0.1)
+        lab.poll(send, all_work, within=_START_SECONDS, every=0.1)
     return statuses
 
 
@@ -288,7 +288,7 @@ def judge_routes(
             expected.append(0 if is_good else codes.via_controller)
             if not is_good and codes.via_controller == _NOT_FOUND:
                 text = f"before any fault, {route.backend} responds to {route.name} with 404"
-                omissions.append(RunOmission("untested", name, text))
+                omissions.append(Doubt("untested", text, name))
         elif codes.via_controller >= _SERVER_ERROR and codes.direct >= _SERVER_ERROR:
             raise Unmet(
                 f"before any fault, {route.backend} responds to {route.name} with {codes.direct}"
@@ -298,5 +298,5 @@ def judge_routes(
             direct = codes.direct or "no response"
             why = f"its controller gives {via_controller}, and {route.backend} itself {direct}"
             text = f"the route {route.name} is not measured: before any fault, {why}"
-            omissions.append(RunOmission("untested", name, text))
+            omissions.append(Doubt("untested", text, name))
     return replace(routing.build_rows(working, settings, expected), omissions=tuple(omissions))

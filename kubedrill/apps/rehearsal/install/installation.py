@@ -5,7 +5,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
-from kubedrill.apps.rehearsal.evidence import RowKind
 from kubedrill.apps.rehearsal.install import (
     adjustments,
     admission_api,
@@ -24,7 +23,6 @@ from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.service_probes import get_service_name
 from kubedrill.apps.rehearsal.play import clients, sources
 from kubedrill.apps.rehearsal.play.application import Application
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import omissions
 from kubedrill.cluster.manifests.metadata import namespaced_name
@@ -32,11 +30,13 @@ from kubedrill.cluster.manifests.workloads import Inventory
 from kubedrill.cluster.nodes.base import names
 from kubedrill.drill.faults import user_data
 from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.judge.services.record import RowKind
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import Run
-from kubedrill.drill.run import caretaker
+from kubedrill.drill.run import Scenario, caretaker
 from kubedrill.drill.run.controllers.workloads import is_users, map_pods_to_workloads
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.errors import InvalidSpec
@@ -149,11 +149,6 @@ def install_for_drills(lab: Lab, plan: RehearsalPlan, site: Site) -> Installed:
         applier = Applier(lab, site, stack, plan, leave_in_place=True)
         application, startup = _deploy(lab, plan, applier, kept=None)
         plan = _add_operator_services(plan, application)
-        called_ports = plan.list_called_ports()
-        stack.enter_context(adjustments.admit_probes(lab, called_ports, leave_in_place=True))
-    inventory = application.inventory_with_services()
-    services = {namespaced_name(service): service for service in inventory.services}
-    plan = replace(plan, rows=kubelet_requests.replace_rejected_requests(lab, site, plan, services))
     needs_flags = admission_api.is_off_by_default(lab.cluster.spec)
     return Installed(
         application,
@@ -162,6 +157,24 @@ def install_for_drills(lab: Lab, plan: RehearsalPlan, site: Site) -> Installed:
         is_on_existing_cluster=False,
         has_edited_api_servers=applier.has_admission_policies and needs_flags,
     )
+
+
+@contextlib.contextmanager
+def measure_in_drill(
+    lab: Lab, installed: Installed, site: Site, drill: Scenario
+) -> Iterator[Installed]:
+    """Measure an application of `install_for_drills` during one run, as `install` does."""
+    application, startup = resume(lab, installed)
+    plan = installed.plan
+    # A runbook's drain would stop at the pods of clients and of kubedrill's ingress controller.
+    if drill.runbook:
+        plan = plan.without_clients()
+    if drill.runbook or drill.controllers:
+        plan = plan.without_routes()
+    with contextlib.ExitStack() as undo:
+        with startup.assigning_blame():
+            plan = _start_measuring(lab, plan, site, application, undo)
+        yield replace(installed, application=application, startup=startup, plan=plan)
 
 
 def _record_left_out(lab: Lab, plan: RehearsalPlan) -> None:
@@ -179,9 +192,9 @@ def _add_operator_services(plan: RehearsalPlan, application: Application) -> Reh
         raise Inconclusive(f"with all that operators have created, {error.what}") from error
 
 
-def _record_omissions(lab: Lab, planned: Iterable[RunOmission]) -> None:
+def _record_omissions(lab: Lab, planned: Iterable[Doubt]) -> None:
     for omission in planned:
-        lab.omit(omission.text, omission.name, omission.kind)
+        lab.add_omission(omission)
 
 
 def _deploy(
@@ -245,14 +258,17 @@ def _plan_moves(
     measured = {row.name for row in plan.rows.all}
     routes = [route for route in plan.routes.all if route.needs_traefik and route.name in measured]
     application.moves = [source.move for source in application.sources.values()]
-    application.moves.append(
-        lambda node: undo.enter_context(adjustments.shorten_conntrack(lab, node))
-    )
+    application.helper_node = adjustments.find_undisturbed_node(lab).name
+    if not site.is_for_drills:
+        application.moves.append(
+            lambda node: undo.enter_context(adjustments.shorten_conntrack(lab, node))
+        )
     if routes:
         move_traefik = partial(front_door.move_traefik, lab, site, routes, plan.settings)
         application.moves.append(lambda node: undo.enter_context(move_traefik(node)))
-    if any(item.kind != "DaemonSet" for item in plan.prerequisites.inventory.workloads):
-        application.needs_node = adjustments.find_undisturbed_node(lab).name
+    prerequisites = plan.prerequisites.inventory.workloads
+    if not site.is_for_drills and any(item.kind != "DaemonSet" for item in prerequisites):
+        application.needs_node = application.helper_node
 
 
 def _start_other_sources(
@@ -276,7 +292,7 @@ def _start_other_sources(
     for number, (client, row) in enumerate(clients_with_rows, 1):
         # This client measures a Service, not a workload.
         if row.name not in plan.rows.workloads_by_client:
-            lab.internal.services.watched.add(plan.rows.probes[row.name], services[row.service])
+            lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
         running = clients.run(lab, site, client, row, number)
         sources_by_row[row.name] = undo.enter_context(running)
     for row in plan.rows.filter_by_kind(RowKind.PODS):
@@ -291,7 +307,7 @@ def _add_probes(
     """Register the probes with the probe pod. Return the rows with their keep-alive probes."""
 
     def add_probe(probe: UserService) -> str:
-        return lab.internal.services.add(probe, services.get(get_service_name(probe)))
+        return lab.services.add(probe, services.get(get_service_name(probe)))
 
     for probe in rows.probe_pod_requests.values():
         add_probe(probe)
@@ -299,7 +315,7 @@ def _add_probes(
     request_rows = [row for row in rows.filter_by_kind(RowKind.REQUEST) if row.service in services]
     # The keep-alive probes also hold a request open on each stopping pod, for which they must watch
     # the endpoints. Drills of controllers do without that.
-    if request_rows and not lab.internal.controllers.is_audited:
+    if request_rows and not lab.controllers.is_audited:
         undo.enter_context(adjustments.let_probes_watch_endpoints(lab, site.console))
         for row in request_rows:
             service = services[row.service]

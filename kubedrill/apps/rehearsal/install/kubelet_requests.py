@@ -11,11 +11,11 @@ from kubedrill.apps.rehearsal.install.site import Site
 from kubedrill.apps.rehearsal.plan import service_probes
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.apps.rehearsal.plan.rows import Rows
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import ports
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.terminal import command_log
 
@@ -52,7 +52,7 @@ def replace_rejected_requests(
                 f"{name} only gets connections: through its Service, the request of its "
                 f"readiness probe gives {status}; name another with --service"
             )
-            omissions = (*rows.omissions, RunOmission("request", "", note))
+            omissions = (*rows.omissions, Doubt("request", note))
             rows = replace(rows.with_tcp_connection_only(name), omissions=omissions)
     return rows
 

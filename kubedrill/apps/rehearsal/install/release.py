@@ -3,7 +3,6 @@
 import contextlib
 from collections.abc import Iterator, Sequence
 
-from kubedrill.apps.rehearsal.evidence import EventFailure, EventPart
 from kubedrill.apps.rehearsal.install import (
     adjustments,
     fitting,
@@ -24,6 +23,7 @@ from kubedrill.cluster.kube.diagnosis import unreachable
 from kubedrill.cluster.manifests import objects
 from kubedrill.cluster.manifests.metadata import key_of
 from kubedrill.cluster.manifests.objects import Located
+from kubedrill.drill.judge.services.events import EventFailure, EventPart
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.user_services.diagnosis import PROBE_PODS
@@ -48,7 +48,7 @@ class Release:
         self._applier = applier
         self._plan = plan
         self._upgrade = plan.upgrade
-        self._application = Application(lab, applier.timeout, plan.limits.accepted_omissions)
+        self._application = Application(lab, applier.timeout, plan.accepted_omissions)
         # Why the new version is not to blame if it does not start; '' if it is.
         # `_adapt_both_versions` sets this.
         self._excuse = ""
@@ -144,9 +144,7 @@ class Release:
             return [row for row in failing_rows if row not in retired]
 
         with contextlib.suppress(TimedOut):
-            lab.internal.expect_quietly(
-                list_awaited, lambda rows: (not rows, ""), within=_RESPOND_SECONDS
-            )
+            lab.poll(list_awaited, lambda rows: (not rows, ""), within=_RESPOND_SECONDS)
             return
         failing = list_awaited()
         if failing:

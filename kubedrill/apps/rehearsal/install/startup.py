@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.apps.rehearsal.evidence import EventFailure
 from kubedrill.apps.rehearsal.install import start_problems
 from kubedrill.apps.rehearsal.install.start_problems import StartOutlook
 from kubedrill.apps.rehearsal.plan.manifests import make_stub
@@ -22,7 +21,9 @@ from kubedrill.cluster.manifests.api_server import operators
 from kubedrill.cluster.manifests.metadata import key_of, namespaced_name
 from kubedrill.cluster.manifests.references import Reference
 from kubedrill.drill.judge import failures
+from kubedrill.drill.judge.services.events import EventFailure
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.errors import TimedOut
 from kubedrill.system.wait import CheckResult
@@ -42,8 +43,9 @@ _Items = Sequence[Object]
 class _StartAbandoned(Exception):
     """Ends the wait early. It is no `Unmet`, so that the handlers of timeouts do not catch it."""
 
-    def __init__(self, text: str, *, is_own_fault: bool) -> None:
+    def __init__(self, text: str, *, is_own_fault: bool, wait: Wait | None = None) -> None:
         super().__init__(text)
+        self.wait = wait
         self.is_own_fault = is_own_fault
 
 
@@ -130,7 +132,7 @@ class Startup:
             return not jobs, ", ".join(jobs)
 
         with contextlib.suppress(TimedOut):
-            self._lab.internal.expect_quietly(
+            self._lab.poll(
                 self._poll, have_ended, within=application.timeout, what="the end of the Jobs"
             )
         application.running_jobs |= _name_running_jobs(self._lab.read(self._poll))
@@ -162,19 +164,17 @@ class Startup:
         try:
             yield
         except (_StartAbandoned, Unmet) as error:
-            if isinstance(error, Unmet) and self._is_host_to_blame(error):
-                raise
             if self._excuse:
                 has_crashed = isinstance(error, _StartAbandoned) and error.is_own_fault
                 error_class = self._crash_error if has_crashed else Inconclusive
-                raise error_class(f"{error}; {self._excuse}") from error
+                raise error_class(f"{error}; {self._excuse}", error.wait) from error
             if isinstance(error, NotRecovered):
                 raise
             if isinstance(error, Unmet):
-                raise NotRecovered(str(error), EventFailure.REFUSED) from error
+                raise NotRecovered(str(error), EventFailure.REFUSED, wait=error.wait) from error
             if error.is_own_fault:
-                raise NotRecovered(str(error), EventFailure.NOT_STARTED) from error
-            raise Inconclusive(str(error)) from error
+                raise NotRecovered(str(error), EventFailure.NOT_STARTED, wait=error.wait) from error
+            raise Inconclusive(str(error), error.wait) from error
 
     @contextlib.contextmanager
     def explaining_failed_requests(self) -> Iterator[None]:
@@ -193,14 +193,9 @@ class Startup:
                 counts = self._application.count_newest_failures()
                 is_own_fault = bool(unhealthy_pods) or any(map(_shows_broken_server, counts))
                 text = f"{error} ({failures.describe(counts)})" if counts else str(error)
-                # An overloaded host already explains the failure.
-                if self._is_host_to_blame(error) and not is_own_fault:
-                    raise
                 text = self._with_logs(text, unhealthy_pods)
-                raise _StartAbandoned(text, is_own_fault=is_own_fault) from error
-
-    def _is_host_to_blame(self, error: Unmet | Inconclusive) -> bool:
-        return bool(self._lab.internal.ask_for_excuse(error.wait))
+                wait = None if is_own_fault else error.wait
+                raise _StartAbandoned(text, is_own_fault=is_own_fault, wait=wait) from error
 
     def _await_check(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
         """Poll until `check` passes. On a timeout, raise with the pods' logs and failed probes."""
@@ -218,17 +213,15 @@ class Startup:
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
-                # An overloaded host explains a timeout, but no refusal.
-                if self._is_host_to_blame(error) and not readiness.is_refused(
-                    self._lab.read(self._application.inventory)
-                ):
-                    raise
+                # An overloaded host may explain a timeout, but no refusal.
+                is_refused = readiness.is_refused(self._lab.read(self._application.inventory))
+                wait = None if is_refused else error.wait
                 text = str(error)
                 if self._replaces_working_version:
                     text = f"after {timeout:g} s, {last_state}"
-                raise self._explain_timeout(text) from error
+                raise self._explain_timeout(text, wait) from error
 
-    def _explain_timeout(self, text: str) -> _StartAbandoned:
+    def _explain_timeout(self, text: str, wait: Wait | None) -> _StartAbandoned:
         """Return the error for a timeout: `text`, with the pods' failed probes and their logs."""
         items = self._lab.read(self._application.list_own)
         crashes = list(start_problems.find_crashes(items))
@@ -237,7 +230,7 @@ class Startup:
         parts = [self._with_logs(text, pods), *self._list_failed_probes(pods)]
         text = "; ".join([*parts, "to wait longer: --timeout"])
         is_own_fault = bool(crashes) or self._replaces_working_version
-        return _StartAbandoned(text, is_own_fault=is_own_fault)
+        return _StartAbandoned(text, is_own_fault=is_own_fault, wait=wait)
 
     def _poll(self) -> _Items:
         """Return the application's objects. Raise if waiting cannot help."""

@@ -4,13 +4,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.apps.rehearsal.play import places
 from kubedrill.apps.rehearsal.play.events import Event
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube import scheduling
 from kubedrill.cluster.twin.saved import twin_directory
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.drill.run import COUNTS, Scenario
 from kubedrill.drill.run import settings as cluster_settings
 from kubedrill.drill.run.fitting import new_cluster, pod_nodes

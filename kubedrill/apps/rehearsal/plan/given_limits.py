@@ -5,12 +5,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill.apps.rehearsal.evidence import GivenLimit
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.findings.controllers import ControllerRow, ReactionTime
 from kubedrill.drill.judge.limits import DOWNTIME
+from kubedrill.drill.judge.services.record import GivenLimit
 from kubedrill.drill.results import old_reports
 from kubedrill.drill.results.run import Cell, Requirement
 from kubedrill.drill.run.safeguards.stop_when import Limit

@@ -7,10 +7,9 @@ from functools import cached_property
 from typing import NamedTuple
 
 from kubedrill.apps.checkup import rules, teams
-from kubedrill.apps.checkup.findings import Disruption, Finding
+from kubedrill.apps.checkup.findings import Finding
 from kubedrill.apps.checkup.fixes import component, hazards
 from kubedrill.apps.checkup.gate import CheckupGate
-from kubedrill.apps.rehearsal.evidence import Advice
 from kubedrill.cluster.images.formats import archives
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.api_server import defaults, operators
@@ -19,6 +18,8 @@ from kubedrill.cluster.manifests.objects import Located, list_hooks
 from kubedrill.cluster.manifests.pods import find_containers
 from kubedrill.cluster.manifests.sources.rendering import HelmChart
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.judge.services.record import Advice
+from kubedrill.drill.results.disruption import Disruption
 
 
 @dataclass(frozen=True)

@@ -6,17 +6,17 @@ The rows are planned for the old version, and then narrowed to what both version
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.plan import service_probes
 from kubedrill.apps.rehearsal.plan.manifests import Manifests
 from kubedrill.apps.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.manifests import ports
 from kubedrill.cluster.manifests.metadata import key_of, namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory
+from kubedrill.drill.judge.services.record import RowKind, TableRow
 from kubedrill.drill.probes import own_service
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.system.errors import KubedrillError
 
 # The name for `--accept` of a release that could not be played.
@@ -58,7 +58,7 @@ class Upgrade:
             if route.name not in names:
                 notes.append(f"the route {route.name} is not measured: the new version lacks it")
         staying = tuple(route for route in routes.all if route.name in names)
-        omissions = [RunOmission("old-version", "", note) for note in notes]
+        omissions = [Doubt("old-version", note) for note in notes]
         return PlannedRoutes(staying, (*routes.omissions, *omissions), self.routes.broken)
 
     def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
@@ -68,7 +68,7 @@ class Upgrade:
         for row in rows.all:
             if self._is_removed(row, old):
                 text = f"{row.name} is not measured: the new version lacks its pods"
-                omissions.append(RunOmission("old-version", "", text))
+                omissions.append(Doubt("old-version", text))
             else:
                 staying.append(row)
         narrowed = replace(rows, all=tuple(staying), omissions=tuple(omissions))

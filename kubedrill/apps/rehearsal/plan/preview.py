@@ -5,15 +5,11 @@ import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from kubedrill.apps.checkup.findings import Disruption
-from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.install import fitting, guards
-from kubedrill.apps.rehearsal.judge import causes
 from kubedrill.apps.rehearsal.plan import cluster_needs, foresight, routing
 from kubedrill.apps.rehearsal.plan.manifests import Manifests
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.cluster.config import reach
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.host import facts, processor
 from kubedrill.cluster.manifests import omissions
@@ -21,6 +17,10 @@ from kubedrill.cluster.manifests.api_server import schemas
 from kubedrill.cluster.manifests.metadata import api_group
 from kubedrill.cluster.manifests.objects import Located, list_hooks
 from kubedrill.drill.judge.findings.omissions import explain_exemption
+from kubedrill.drill.judge.services import causes
+from kubedrill.drill.judge.services.record import RowKind, TableRow
+from kubedrill.drill.results.disruption import Disruption
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.run.fitting import pod_nodes
 
 _BYTES_PER_MIB = 2.0**20
@@ -61,7 +61,7 @@ def list_objects_without_crd(plan: RehearsalPlan) -> list[Located]:
     return guards.list_objects_without_crd(everything, built_in)
 
 
-def _describe_omission(omission: RunOmission) -> str:
+def _describe_omission(omission: Doubt) -> str:
     if explain_exemption(omission, claims=()):
         return omission.text
     return f"{omission.text} (a pass needs --accept {shlex.quote(omission.name)})"

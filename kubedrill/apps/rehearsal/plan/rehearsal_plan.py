@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from kubedrill.apps.rehearsal.evidence import Advice, GivenLimit, RowKind, UserLimits
 from kubedrill.apps.rehearsal.plan import given_limits, new_version, routing, rows
 from kubedrill.apps.rehearsal.plan.controller_settings import ControllerLimits
 from kubedrill.apps.rehearsal.plan.manifests import Manifests
@@ -14,7 +13,6 @@ from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.service_probes import get_service_name
 from kubedrill.apps.rehearsal.plan.settings import Settings
 from kubedrill.apps.rehearsal.play.events import EVENTS, Event
-from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.kube import namespaces
 from kubedrill.cluster.loading import spec_loader
 from kubedrill.cluster.manifests import objects, omissions
@@ -24,20 +22,23 @@ from kubedrill.cluster.manifests.omissions import Omission
 from kubedrill.cluster.manifests.releases import charts, versions
 from kubedrill.cluster.manifests.sources import rendering
 from kubedrill.cluster.manifests.workloads import Inventory
-from kubedrill.cluster.twin.running import shape
 from kubedrill.drill.judge.limits import FAILURES, LATENCY
+from kubedrill.drill.judge.services.record import Advice, GivenLimit, RowKind, UserLimits
 from kubedrill.drill.probes import own_service
+from kubedrill.drill.results.doubts import Doubt, OmissionKind
 from kubedrill.drill.results.run import Cell
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.settings import read_pairs
+from kubedrill.drill.run.twins import shape
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
 
 # The name of the run that plays the events.
 EVENTS_RUN_NAME = "rehearse"
-_NO_CONTROLLER_DRILL = (
+NO_CONTROLLER_DRILL = Doubt(
+    "chosen",
     "`reactions` and `controllers` are not used: they are for drills of controllers, such as "
-    "--event api-outage"
+    "--event api-outage",
 )
 
 
@@ -63,11 +64,12 @@ class RehearsalPlan:
     settings: Settings
     manifests: Manifests
     prerequisites: Manifests
-    omissions: Sequence[RunOmission]
+    omissions: Sequence[Doubt]
     events: Sequence[Event]
     drills: Sequence[Scenario]
     limits: UserLimits
     skipped: Sequence[Omission] = ()
+    accepted_omissions: Sequence[str] = ()
     rows: Rows = Rows()  # noqa: RUF009
     routes: PlannedRoutes = PlannedRoutes()  # noqa: RUF009
     release: RehearsalPlan | None = None
@@ -244,6 +246,26 @@ class RehearsalPlan:
             plan.require_rows_for_limits()
         return plan
 
+    def without_routes(self) -> RehearsalPlan:
+        if not (self.routes.all or self.routes.broken or self.routes.omissions):
+            return self
+        text = "this drill sends its requests to the Services directly, and measures no routes"
+        return replace(self, routes=PlannedRoutes(omissions=(Doubt("request", text),)))
+
+    def without_clients(self) -> RehearsalPlan:
+        """Return the plan without the user's clients, each of which becomes an omission."""
+        client_rows = self.rows.filter_by_kind(RowKind.CLIENT)
+        found = [
+            Doubt("untested", f"this drill cannot run your client of {name}", f"client:{name}")
+            for name in (row.service for row in client_rows)
+        ]
+        rows = replace(
+            self.rows,
+            all=tuple(row for row in self.rows.all if row not in client_rows),
+            omissions=(*self.rows.omissions, *found),
+        )
+        return replace(self, settings=replace(self.settings, clients=()), rows=rows)
+
     def with_routes(self, route_rows: Rows) -> RehearsalPlan:
         """Return the plan with the rows of the routes that work, above all others."""
         return replace(self, rows=route_rows.followed_by(self.rows))
@@ -285,16 +307,13 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     unused = []
     is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
     if is_for_controllers and not any(drill.controllers for drill in drills):
-        unused.append(RunOmission("chosen", "", _NO_CONTROLLER_DRILL))
+        unused.append(NO_CONTROLLER_DRILL)
     # To ask for more nodes than the twin's source has is to accept them.
     chosen_keys = read_pairs(settings.chosen_cluster_settings) if settings.twin else ()
     accepted = (*settings.accept, *shape.list_requested(chosen_keys, has_endpoint=False))
-    limits = UserLimits(
-        baseline=baseline,
-        real_requests=settings.real_requests,
-        accepted_omissions=given_limits.list_accepted_omissions(accepted),
-    )
+    limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
     plan = RehearsalPlan(settings, manifests, needs, unused, events, drills, limits, skipped)
+    plan = replace(plan, accepted_omissions=given_limits.list_accepted_omissions(accepted))
     if settings.baseline and plan.tests_controllers:
         times = given_limits.read_controller_times(expand_home(settings.baseline))
         plan = replace(plan, controller_times=times)
@@ -363,7 +382,7 @@ def _plan_release_events(
         raise InvalidSpec(f"the event {release_events[0]} needs the old version", todo=todo)
     if settings.from_ and not release_events:
         unused = "--from is not used: it is for --event release and --event rollback"
-        return replace(plan, omissions=[*plan.omissions, RunOmission("chosen", "", unused)])
+        return replace(plan, omissions=[*plan.omissions, Doubt("chosen", unused)])
     return plan
 
 
@@ -434,15 +453,15 @@ def _build_both_versions(
 
 def _list_release_omissions(
     app_versions: versions.Versions, old: Manifests, new: Manifests
-) -> list[RunOmission]:
+) -> list[Doubt]:
     """Return what the release leaves unmeasured."""
     assert app_versions.old, "--from names the old version"
     # Hooks that `helm install` skips are no omission here: they run in the upgrade, or never.
     omitted = [*app_versions.new.omissions, *app_versions.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
-    unmeasured = [RunOmission("object", "", line) for line in lines]
+    unmeasured = [Doubt("object", line) for line in lines]
     if set(old.images()) == set(new.images()):
-        unmeasured.append(RunOmission("old-version", "", new_version.SAME_IMAGES_NOTE))
+        unmeasured.append(Doubt("old-version", new_version.SAME_IMAGES_NOTE))
     return unmeasured
 
 
@@ -450,7 +469,7 @@ def _without_release(plan: RehearsalPlan, kind: OmissionKind, problem: str) -> R
     """Return the plan with the release as an omission. Raise if it was asked for."""
     if plan.settings.event:
         raise new_version.NothingToRelease(problem)
-    omission = RunOmission(kind, new_version.RELEASE_OMISSION, problem)
+    omission = Doubt(kind, problem, new_version.RELEASE_OMISSION)
     return replace(plan, omissions=[*plan.omissions, omission])
 
 

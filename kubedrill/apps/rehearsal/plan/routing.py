@@ -7,10 +7,8 @@ a Traefik that kubedrill starts.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube import namespaces
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests import ports, routes, shapes
@@ -20,9 +18,11 @@ from kubedrill.cluster.manifests.objects import Located
 from kubedrill.cluster.manifests.requests import KUBELET_SUCCESS_CODES
 from kubedrill.cluster.manifests.routes import RouteRule
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.judge.services.record import RowKind, TableRow
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.report.formatting import count
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.system.terminal.console import join_first
 
 MAX_ROUTES = 20
@@ -80,7 +80,7 @@ class PlannedRoutes:
     """
 
     all: tuple[PlannedRoute, ...] = ()
-    omissions: tuple[RunOmission, ...] = ()
+    omissions: tuple[Doubt, ...] = ()
     broken: tuple[str, ...] = ()
 
 
@@ -131,11 +131,11 @@ def plan_routes(
             else:
                 route = _with_controller(PlannedRoute(rule, port), controller)
                 planned_routes.setdefault(route.name, route)
-    omissions = [RunOmission("request", "", text) for text in dict.fromkeys(unsendable)]
+    omissions = [Doubt("request", text) for text in dict.fromkeys(unsendable)]
     if surplus:
         names = join_first(list(dict.fromkeys(surplus)))
         text = f"not measured, since a rehearsal takes {MAX_ROUTES} routes: {names}"
-        omissions.append(RunOmission("untested", "more-routes", text))
+        omissions.append(Doubt("untested", text, "more-routes"))
     return PlannedRoutes(tuple(planned_routes.values()), tuple(omissions), tuple(broken))
 
 

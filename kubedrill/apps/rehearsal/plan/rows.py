@@ -5,16 +5,16 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
-from kubedrill.apps.rehearsal.evidence import RowKind, TableRow
 from kubedrill.apps.rehearsal.plan import service_probes
 from kubedrill.apps.rehearsal.plan.given_limits import ALL_ROWS
 from kubedrill.apps.rehearsal.plan.settings import Settings, UserClient
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
+from kubedrill.drill.judge.services.record import RowKind, TableRow
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.system.errors import InvalidSpec
 from kubedrill.system.masking import redaction
 from kubedrill.system.terminal.console import join_first
@@ -37,7 +37,7 @@ class Rows:
     all: tuple[TableRow, ...] = ()
     probes: Mapping[str, UserService] = field(default_factory=dict)
     unprobed_services: tuple[str, ...] = ()
-    omissions: tuple[RunOmission, ...] = ()
+    omissions: tuple[Doubt, ...] = ()
     workloads_by_client: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
@@ -132,7 +132,7 @@ def plan_rows(
     """
     probes, notes = service_probes.choose_probes(inventory, settings, allow_unknown=allow_unknown)
     table = _TableBuilder()
-    table.omissions += [RunOmission("request", "", note) for note in notes]
+    table.omissions += [Doubt("request", note) for note in notes]
     table.add_service_rows(probes, settings)
     slow_probes = service_probes.parse_slow_flags(inventory, settings, allow_unknown=allow_unknown)
     table.add_slow_rows(slow_probes)
@@ -158,7 +158,7 @@ class _TableBuilder:
         self.rows: list[TableRow] = []
         self.probes: dict[str, UserService] = {}
         self.measured_services: set[str] = set()
-        self.omissions: list[RunOmission] = []
+        self.omissions: list[Doubt] = []
         self.workloads_by_client: dict[str, Sequence[str]] = {}
 
     def add_service_rows(self, probes: Mapping[str, UserService], settings: Settings) -> None:
@@ -213,7 +213,7 @@ class _TableBuilder:
         if surplus:
             limit = f"a rehearsal takes {service_probes.MAX_PROBES} workloads without a Service"
             text = f"not measured, since {limit}: {join_first(surplus)}"
-            self.omissions.append(RunOmission("untested", "more-workloads", text))
+            self.omissions.append(Doubt("untested", text, "more-workloads"))
 
     def build(self, inventory: Inventory) -> Rows:
         services = map(namespaced_name, inventory.services)

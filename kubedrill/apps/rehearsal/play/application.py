@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Protocol
 
-from kubedrill.apps.rehearsal.evidence import EventFailure, EventPart, PodLife, RowKind, TableRow
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.service_probes import get_service_name
 from kubedrill.apps.rehearsal.play import probe_log
@@ -22,6 +21,8 @@ from kubedrill.cluster.manifests.pods import grace_period
 from kubedrill.cluster.manifests.webhooks import Webhook
 from kubedrill.cluster.manifests.workloads import Inventory, Workload, sends_to
 from kubedrill.drill.judge.failures import kind_of
+from kubedrill.drill.judge.services.events import EventFailure, EventPart
+from kubedrill.drill.judge.services.record import PodLife, RowKind, TableRow
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import manifest
 from kubedrill.drill.run.lab import Lab
@@ -61,6 +62,7 @@ class Application:
         release: switches versions; None unless the old version of `--from` was installed.
         running_jobs: by UID, the name of each Job that has outlasted the wait for it.
         moves: each takes something that measures the application to the node that it is given.
+        helper_node: the node on which those things run.
         needs_node: the node to which the pods of `--needs` are tied; '' if there are none.
     """
 
@@ -69,6 +71,7 @@ class Application:
         self.accepted_omissions = accepted_omissions
         self.running_jobs: dict[str, str] = {}
         self.moves: list[Callable[[str], object]] = []
+        self.helper_node = ""
         self.needs_node = ""
         self.timeout = timeout
         self.rows = Rows()
@@ -152,6 +155,13 @@ class Application:
                     services[name] for name in names if name in services
                 ]
 
+    def move_helpers(self, node: str) -> None:
+        """Take the clients, and kubedrill's ingress controller, to the node of the probe pod."""
+        if node != self.helper_node:
+            for move in self.moves:
+                move(node)
+            self.helper_node = node
+
     def workloads(self) -> Sequence[Workload]:
         """Return the Deployments, StatefulSets and DaemonSets."""
         return self._lab.read(self.inventory).workloads
@@ -218,9 +228,7 @@ class Application:
 
         # A timeout is no error: the verdict allows for a pod whose end was not seen.
         with contextlib.suppress(TimedOut):
-            self._lab.internal.expect_quietly(
-                list_unrecorded_deletions, lambda ends: (not ends, ""), within=5
-            )
+            self._lab.poll(list_unrecorded_deletions, lambda ends: (not ends, ""), within=5)
 
     def list_pod_histories(self) -> list[PodLife]:
         """Return what has happened to the application's pods."""
@@ -272,11 +280,6 @@ class Application:
                 problems.append(f"{row.name}: {sample.detail if sample else 'no response'}")
         return problems
 
-    def await_ready(self) -> None:
-        """Wait until all workloads are ready. Raise Unmet if they are not."""
-        what = "all workloads are ready"
-        self._lab.expect(what, self.inventory, self._check_all_ready, within=self.timeout, every=1)
-
     def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
         """Wait until `may_go_on` accepts the list of unready workloads, or raise NotRecovered."""
 
@@ -292,7 +295,7 @@ class Application:
         """Wait until some pods are gone, and all workloads are ready, or raise NotRecovered."""
 
         def check(inventory: Inventory) -> CheckResult:
-            is_ready, why = self._check_all_ready(inventory)
+            is_ready, why = self.check_all_ready(inventory)
             if is_ready and set(map(_uid, old_pods)) & set(map(_uid, inventory.pods)):
                 return False, "the old pods are still there"
             return is_ready, why
@@ -307,7 +310,7 @@ class Application:
         failing: list[str] = []
 
         def check(inventory: Inventory) -> CheckResult:
-            ready, why = self._check_all_ready(inventory)
+            ready, why = self.check_all_ready(inventory)
             failing[:] = self.failing_rows() if ready else []
             if failing:
                 return False, f"requests fail: {', '.join(failing)}"
@@ -348,7 +351,7 @@ class Application:
             harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
             raise NotRecovered(text, failure_kind, failing or self.failing_rows(), harms) from error
 
-    def _check_all_ready(self, inventory: Inventory) -> CheckResult:
+    def check_all_ready(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))
         if operated < self._operator_pod_count:
             return False, f"operators run {operated} of {self._operator_pod_count} pods"
@@ -372,7 +375,7 @@ class Application:
             return not ending, ", ".join(ending)
 
         try:
-            self._lab.internal.expect_quietly(self.inventory, none_is_ending, within=within)
+            self._lab.poll(self.inventory, none_is_ending, within=within)
         except TimedOut as error:
             self._lab.say(f"old pods are still ending: {'; '.join(error.evidence)}")
 

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from kubedrill.apps.rehearsal.evidence import CLIENT_TIMEOUT_SECONDS, TableRow
 from kubedrill.apps.rehearsal.install import adjustments
 from kubedrill.apps.rehearsal.install.site import Site
 from kubedrill.apps.rehearsal.plan.settings import UserClient
@@ -24,6 +23,7 @@ from kubedrill.apps.rehearsal.play.sources import BrokenSource, SampleSource
 from kubedrill.cluster.kube import objects
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.drill.judge import failures
+from kubedrill.drill.judge.services.record import CLIENT_TIMEOUT_SECONDS, TableRow
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.probes import in_pod, manifest
 from kubedrill.drill.probes.resources import build_resources
@@ -307,7 +307,7 @@ def run(
             undo.enter_context(adjustments.add_objects(lab, site.console, added))
             running = _RunningClient(lab, row, name)
             try:
-                lab.internal.expect_quietly(
+                lab.poll(
                     running.is_failing, lambda fails: (not fails, ""), within=_FIRST_RESULT_SECONDS
                 )
             except TimedOut as error:

@@ -7,9 +7,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from kubedrill.apps.checkup.findings import Disruption
-from kubedrill.apps.rehearsal.event_kinds import EventCategory, EventKind
-from kubedrill.apps.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.apps.rehearsal.install.fitting import SPARED_LABEL
 from kubedrill.apps.rehearsal.play import node_loss, places, shelter, webhook_loss
 from kubedrill.apps.rehearsal.play.application import POLL_SECONDS, Application
@@ -32,6 +29,9 @@ from kubedrill.drill.faults.network import Partition
 from kubedrill.drill.faults.node.nodes import KillNode
 from kubedrill.drill.faults.node.scheduling import Drain
 from kubedrill.drill.faults.service_down import ServiceDown
+from kubedrill.drill.judge.services.events import Dependency, EventCategory, EventKind, EventPart
+from kubedrill.drill.judge.services.record import RowKind
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.drill.run.lab import Lab, names
 from kubedrill.drill.run.user_services.watched import should_have_left
 from kubedrill.system.errors import CommandFailed, TimedOut
@@ -91,7 +91,6 @@ def event(
     name: str,
     *,
     nature: EventCategory,
-    default_limit: float | None,
     disruption: Disruption,
     kernel: Sequence[str] = (),
 ) -> Callable[[Player], Player]:
@@ -105,9 +104,7 @@ def event(
         raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
     if not isinstance(nature, EventCategory) or not isinstance(disruption, Disruption):
         raise ValueError(f"the event {name} needs a member of EventCategory, and one of Disruption")
-    if default_limit is not None and default_limit < 0:
-        raise ValueError(f"the event {name} needs a default_limit of at least 0")
-    kind = EventKind(name, nature, default_limit, disruption)
+    kind = EventKind(name, nature, disruption)
     kernel_features = needs.validate_needs(kernel)
 
     def register(play: Player) -> Player:
@@ -123,21 +120,21 @@ def event(
     return register
 
 
-@event("release", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+@event("release", nature=EventCategory.PLANNED, disruption=Disruption.RELEASE)
 def release(_: Lab, app: Application) -> Iterator[EventPart]:
     """Go from the old version to the new one, as Helm or kubectl would."""
     assert app.release, "this event needs --from"
     yield from app.release.upgrade()
 
 
-@event("rollback", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+@event("rollback", nature=EventCategory.PLANNED, disruption=Disruption.RELEASE)
 def rollback(_: Lab, app: Application) -> Iterator[EventPart]:
     """Go back to the old version, with the data as the new one left it."""
     assert app.release, "this event needs --from"
     yield from app.release.roll_back()
 
 
-@event("rollout", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.ROLLOUT)
+@event("rollout", nature=EventCategory.PLANNED, disruption=Disruption.ROLLOUT)
 def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Restart each workload, as a new release does."""
     rolling = _list_restartable(lab, app)
@@ -207,7 +204,7 @@ def _find_returned_pods(lab: Lab, app: Application, node: str) -> dict[str, str]
     are_scheduled, _ = _check_scheduled(inventory)
     if not are_scheduled:
         with contextlib.suppress(TimedOut):
-            lab.internal.expect_quietly(
+            lab.poll(
                 app.inventory, _check_scheduled, within=_SCHEDULING_SECONDS, every=POLL_SECONDS
             )
         inventory = lab.read(app.inventory)
@@ -232,7 +229,7 @@ def _check_scheduled(inventory: Inventory) -> CheckResult:
     return True, ""
 
 
-@event("drain", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
+@event("drain", nature=EventCategory.PLANNED, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each node in turn, as an upgrade does."""
 
@@ -268,7 +265,7 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         app.await_healthy("all pods are ready again")
 
 
-@event("node-failure", nature=EventCategory.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
+@event("node-failure", nature=EventCategory.CRASH, disruption=Disruption.NODE_LOSS)
 def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Kill nodes, one at a time: for each workload, the one with most of its pods."""
     # Each node is a place of its own.
@@ -280,7 +277,6 @@ def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 @event(
     "zone-failure",
     nature=EventCategory.CRASH,
-    default_limit=5,
     disruption=Disruption.ZONE_LOSS,
     kernel=["nft_rt"],
 )
@@ -303,7 +299,6 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 @event(
     "dependency",
     nature=EventCategory.DEPENDENCY,
-    default_limit=None,
     disruption=Disruption.OTHER,
     kernel=["close_sockets", "delay"],
 )
@@ -357,9 +352,7 @@ def _hold_fault(lab: Lab, app: Application, part: EventPart, fault: Fault) -> No
     app.await_healthy("all Services respond")
 
 
-@event(
-    "webhook-failure", nature=EventCategory.OUTAGE, default_limit=None, disruption=Disruption.OTHER
-)
+@event("webhook-failure", nature=EventCategory.OUTAGE, disruption=Disruption.OTHER)
 def webhook_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Remove all pods of the webhooks at once; they must come back, and admit a new pod."""
     webhooks, pods = app.find_webhooks()

@@ -5,20 +5,21 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
-from kubedrill.apps.rehearsal.evidence import RECOVERY_SECONDS, EventPart, Eviction
 from kubedrill.apps.rehearsal.install import kube_proxy
 from kubedrill.apps.rehearsal.install.guards import ObjectKey
 from kubedrill.apps.rehearsal.play import shelter
 from kubedrill.apps.rehearsal.play.application import POLL_SECONDS, Application
+from kubedrill.cluster.config.node_grace import NODE_GRACE
 from kubedrill.cluster.kube import objects
 from kubedrill.cluster.kube.client import NodeSnapshot
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.kube.timers import Timers
-from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
 from kubedrill.cluster.manifests.metadata import is_deleting, is_owned_by
 from kubedrill.cluster.manifests.workloads import Inventory, Workload
 from kubedrill.drill.faults.model import Fault
 from kubedrill.drill.faults.network import Partition
+from kubedrill.drill.judge.services.events import EventPart, Eviction
+from kubedrill.drill.judge.services.limits import RECOVERY_SECONDS
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.report.formatting import count
 from kubedrill.drill.run.checks import baseline, recovery
@@ -275,15 +276,11 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
 
     try:
         timeout = app.timeout / 2
-        inventory = lab.internal.expect_quietly(
-            app.inventory, is_replaced, within=timeout, every=POLL_SECONDS
-        )
+        inventory = lab.poll(app.inventory, is_replaced, within=timeout, every=POLL_SECONDS)
         if _list_stuck(inventory, lost):
             lab.hold(_PAUSE_SECONDS)
         else:  # without a readiness probe, a pod is ready before it serves
-            lab.internal.expect_quietly(
-                app.failing_rows, all_respond, within=20, every=POLL_SECONDS
-            )
+            lab.poll(app.failing_rows, all_respond, within=20, every=POLL_SECONDS)
     except TimedOut as error:
         evidence = "; ".join(error.evidence)
         lab.say(f"the application does not recover without the lost nodes: {evidence}")

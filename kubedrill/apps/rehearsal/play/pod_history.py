@@ -7,11 +7,11 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from kubedrill.apps.rehearsal.evidence import ContainerEnd, PodLife
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import is_deleting, is_owned_by, namespaced_name
 from kubedrill.cluster.manifests.pods import grace_period
 from kubedrill.drill.judge import failures
+from kubedrill.drill.judge.services.record import ContainerEnd, PodLife
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.recording import object_watch
 from kubedrill.drill.run.recording.pod_watch import PodWatch, Termination

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Collection, Mapping, Sequence
 
-from kubedrill.apps.rehearsal.evidence import SLOW_TIMEOUT_SECONDS
+from kubedrill.drill.judge.services.record import SLOW_TIMEOUT_SECONDS
 from kubedrill.drill.probes import in_pod
 from kubedrill.drill.results.run import Sample
 from kubedrill.drill.run.lab import Lab
@@ -48,7 +48,5 @@ def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:
 
     # Allow for two timeouts: a request that hangs must end before the next one is sent.
     with contextlib.suppress(TimedOut):
-        lab.internal.expect_quietly(
-            lambda: read_newest(lab), all_ended, within=2 * SLOW_TIMEOUT_SECONDS
-        )
+        lab.poll(lambda: read_newest(lab), all_ended, within=2 * SLOW_TIMEOUT_SECONDS)
     return ended

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from kubedrill.apps.rehearsal.evidence import EventFailure
-from kubedrill.cluster.config.omission import OmissionKind
+from kubedrill.drill.judge.services.events import EventFailure
 from kubedrill.drill.judge.verdict import Unmet
+from kubedrill.drill.results.doubts import OmissionKind, Wait
 
 
 class NotRecovered(Unmet):
@@ -18,16 +18,22 @@ class NotRecovered(Unmet):
     """
 
     def __init__(
-        self, text: str, kind: EventFailure, rows: Sequence[str] = (), harms: Sequence[str] = ()
+        self,
+        text: str,
+        kind: EventFailure,
+        rows: Sequence[str] = (),
+        harms: Sequence[str] = (),
+        wait: Wait | None = None,
     ) -> None:
-        super().__init__(text)
+        super().__init__(text, wait)
         self.kind = kind
         self.rows = tuple(rows)
         self.harms = tuple(harms)
 
     @property
-    def wait(self) -> None:
-        """None, since the cells of the event have their own excuses."""
+    def wait(self) -> Wait | None:
+        """Only its own wait. That of its cause may have ended in the application's own fault."""
+        return self._wait
 
 
 class EventNotPlayable(Exception):

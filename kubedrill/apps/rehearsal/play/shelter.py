@@ -8,11 +8,11 @@ import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.apps.rehearsal.evidence import RowKind
 from kubedrill.apps.rehearsal.install import adjustments
 from kubedrill.apps.rehearsal.play.application import Application
 from kubedrill.cluster.kube.client import PodSnapshot
 from kubedrill.drill.faults.node.scheduling import Cordon
+from kubedrill.drill.judge.services.record import RowKind
 from kubedrill.drill.run.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
@@ -25,9 +25,8 @@ def clear_nodes(lab: Lab, app: Application, lost: Sequence[str]) -> None:
         return
     node = [name for name in names(lab.control_planes()) if name not in lost][-1]
     lab.say(f"kubedrill's own pods move to {node}")
-    lab.internal.spared_node = node
-    for move in app.moves:
-        move(node)
+    lab.spared_node = node
+    app.move_helpers(node)
     if lab.monitor.pod_node:
         millicores = adjustments.choose_probe_millicores(lab)
         lab.monitor.pod_tuning = replace(lab.monitor.pod_tuning, millicores=millicores)
@@ -58,4 +57,4 @@ def _move_dns(lab: Lab, lost: Sequence[str]) -> None:
         for pod in exposed:
             flags = ("--namespace=kube-system", "--ignore-not-found", "--wait=false")
             lab.kubectl_retrying("delete", "pod", *flags, pod.name)
-            lab.internal.expect_quietly(list_pods, are_ready, within=60, what="CoreDNS to move")
+            lab.poll(list_pods, are_ready, within=60, what="CoreDNS to move")

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from kubedrill.apps.rehearsal.evidence import TableRow
 from kubedrill.cluster.kube.client import ApiUnavailable, Kube
 from kubedrill.cluster.manifests.workloads import Workload
 from kubedrill.drill.judge.failures import NO_POD
+from kubedrill.drill.judge.services.record import TableRow
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.probes.base import Probe, ProbeResult
 from kubedrill.drill.probes.sampler import RunPace, Sampler

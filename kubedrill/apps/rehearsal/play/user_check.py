@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -11,6 +12,8 @@ from kubedrill.apps.rehearsal.plan.controller_settings import UserReaction
 from kubedrill.apps.rehearsal.plan.settings import Settings
 from kubedrill.apps.rehearsal.play.quotes import shorten_to_one_line
 from kubedrill.cluster.host import cache, kubectl
+from kubedrill.drill.judge.services.events import EventKind, PlayedEvent
+from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.run.controllers.demands import Reaction
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.measure import duration
@@ -55,6 +58,28 @@ def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
     text = f"--verify {problem.text}" if problem.text else ""
     lab.say(f"{when} {event}, {text or '--verify passes'}")
     return CheckProblem(text, problem.kind)
+
+
+def verify_before(
+    lab: Lab, settings: Settings, event: EventKind, *, is_first: bool
+) -> CheckProblem | None:
+    """Return why `--verify` fails before an event; None if it passes, or was not given."""
+    problem = verify(lab, settings, event.name, "before") if settings.verify else CheckProblem()
+    if not problem.text:
+        return None
+    if is_first:
+        raise Inconclusive(f"before any fault, {problem.text}")
+    return CheckProblem(f"even before the event, {problem.text}", problem.kind)
+
+
+def verify_after(lab: Lab, settings: Settings, event: EventKind) -> CheckProblem | None:
+    return verify(lab, settings, event.name, "after") if settings.verify else None
+
+
+def add_result(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:
+    if problem is None:
+        return played
+    return replace(played, verify_problem=problem.text, verify_failure=problem.kind)
 
 
 def list_reactions(lab: Lab, settings: Settings) -> list[Reaction]:

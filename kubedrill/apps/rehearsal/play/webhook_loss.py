@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Sequence
 from functools import partial
 
-from kubedrill.apps.rehearsal.evidence import EventFailure
 from kubedrill.apps.rehearsal.install import adjustments
 from kubedrill.apps.rehearsal.play.application import Application
 from kubedrill.apps.rehearsal.play.setbacks import NotRecovered
@@ -14,6 +13,7 @@ from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.webhooks import Webhook
 from kubedrill.drill.faults.changes import Script
 from kubedrill.drill.faults.pods import FreezePod
+from kubedrill.drill.judge.services.events import EventFailure
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.run.lab import Lab
 from kubedrill.system.errors import CommandFailed

@@ -4,11 +4,11 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from kubedrill.apps.rehearsal.evidence import EventPart
 from kubedrill.apps.rehearsal.play import quotes
 from kubedrill.apps.rehearsal.play.application import Application
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import namespaced_name
+from kubedrill.drill.judge.services.events import EventPart
 from kubedrill.drill.run.lab import Lab
 
 _ERROR = re.compile(r"error|exception|fatal|panic", re.IGNORECASE)

@@ -8,21 +8,20 @@ from pathlib import Path
 
 from kubedrill.apps.checkup.findings import describe_held_back
 from kubedrill.apps.checkup.fixes import component
-from kubedrill.apps.rehearsal import evidence as evidence_file
-from kubedrill.apps.rehearsal.evidence import Evidence
-from kubedrill.apps.rehearsal.judge import table
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
+from kubedrill.drill.judge.measurements import Measurements
+from kubedrill.drill.judge.record import RunRecord
 from kubedrill.drill.judge.words import notes
 from kubedrill.drill.report import cells, junit, publish, writer
 from kubedrill.drill.results import run_files
-from kubedrill.drill.results.run import Run, Sample, Step
-from kubedrill.drill.run import runner
-from kubedrill.drill.run.output import narrator, repeat_command
+from kubedrill.drill.results.run import Run, Sample
+from kubedrill.drill.run import record_files
+from kubedrill.drill.run.output import repeat_command
+from kubedrill.drill.run.running.conclusion import JudgedRun
 from kubedrill.drill.run.running.run_record import PageWriter
 from kubedrill.system import dry_run, locks, paths
 from kubedrill.system.errors import InvalidSpec, KubedrillError
 from kubedrill.system.masking.masks import SECRETS
-from kubedrill.system.terminal.console import Console
 
 # Subdirectories of a report: the kustomize component, and the report of the run with the fixes.
 FIXES_DIRECTORY = "fixes"
@@ -43,13 +42,21 @@ class RehearsalResult:
     """
 
     run: Run
-    samples: Mapping[str, Sequence[Sample]]
-    evidence: Evidence
+    record: RunRecord
+    measurements: Measurements
     directory: Path
     old_version_crashed: bool = False
     adaptations: frozenset[str] = frozenset()
     original: Path | None = None
     later_runs: Mapping[str, RehearsalResult] = frozendict()
+
+    @property
+    def samples(self) -> Mapping[str, Sequence[Sample]]:
+        return self.measurements.samples
+
+    @property
+    def judged(self) -> JudgedRun:
+        return JudgedRun(self.run, self.record, self.measurements)
 
 
 @contextlib.contextmanager
@@ -73,24 +80,6 @@ def reserve_out_directory(out: Path | None) -> Iterator[None]:
             problem = f"--out: {out} has {existing[0]} already; nothing was changed"
             raise InvalidSpec(problem, todo=["name a new directory"])
         yield
-
-
-def save_run(
-    measured: runner.Measured, run: Run, evidence: Evidence, console: Console
-) -> RehearsalResult:
-    """Save a judged run, with the cluster's logs if it has not passed.
-
-    The checks of the table's cells are also printed, and appended to the run's event log.
-    """
-    steps = list(run.steps)
-    for requirement in filter(table.belongs_to_cell, run.requirements):
-        text, kind = narrator.describe(requirement)
-        steps.append(Step(run.duration, "verify", text, kind))
-        console.say(narrator.describe_verbosely(requirement))
-    run = replace(run, steps=tuple(steps))
-    evidence_file.save(evidence, measured.directory)
-    measured.keep(run)
-    return RehearsalResult(run, measured.samples, evidence, measured.directory)
 
 
 def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
@@ -133,7 +122,7 @@ def finish_report(
     run = repeat_command.add_to_run(run, result.directory)
     manifests = plan.manifests
     run = _add_fix_results(run, plan, fixed)
-    if manifests.has_fixes and run.is_rehearsal:
+    if manifests.has_fixes and run.has_cells:
         files = component.render_files(manifests.findings, manifests.inventory)
         component.write(result.directory / FIXES_DIRECTORY, SECRETS.in_data(files))
     result = write(replace(result, run=run), pages)
@@ -150,7 +139,7 @@ def _add_fix_results(run: Run, plan: RehearsalPlan, fixed: RehearsalResult | Non
     manifests = plan.manifests
     if fixed is not None:
         write(fixed)
-        run = replace(run, rehearsal=replace(run.rehearsal, with_fixes=fixed.run.rehearsal.cells))
+        run = replace(run, table=replace(run.table, with_fixes=fixed.run.table.cells))
         if fixed.run.verdict != "passed":
             run = notes.add_notes(run, [f"with the fixes: {fixed.run.bare_reason}"])
     if plan.settings.with_fixes and not manifests.has_fixes:
@@ -180,7 +169,7 @@ def write(result: RehearsalResult, pages: PageWriter = writer) -> RehearsalResul
     """Write all files of a report anew, or none."""
     contents = {
         run_files.FILE: run_files.render(result.run),
-        evidence_file.FILE: evidence_file.render(result.evidence),
+        record_files.RECORD_FILE: record_files.render(result.record),
         "summary.md": cells.markdown(SECRETS.in_data(result.run)),
     }
     with paths.staging(result.directory, contents):

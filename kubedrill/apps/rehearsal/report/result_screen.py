@@ -19,9 +19,9 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
     summary = compose.summarize(run, stored.read(run, directory))
     console.line()
     if console.verbose:
-        _show_table_and_causes(run.rehearsal.cells, console)
-        _show_table_and_causes(run.rehearsal.with_fixes, console)
-        for line in [*cells.build_legend(run.rehearsal.all_cells), *run.background]:
+        _show_table_and_causes(run.table.cells, console)
+        _show_table_and_causes(run.table.with_fixes, console)
+        for line in [*cells.build_legend(run.table.all_cells), *run.background]:
             console.line(printable(line))
         console.line()
     summary_screen.show_tables(summary, console)

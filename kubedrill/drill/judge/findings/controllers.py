@@ -15,7 +15,7 @@ from kubedrill.drill.judge.findings.controller_advice import (
     Symptom,
     find_remedy,
 )
-from kubedrill.drill.results.run import CellState, Requirement, Run
+from kubedrill.drill.results.run import OF_APPLICATION, CellState, Requirement, Run
 from kubedrill.system.formats import find_adapter
 from kubedrill.system.terminal.console import join_first
 
@@ -237,7 +237,7 @@ _REQUIREMENT_TEXTS = {
 def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
     fields = find_adapter(type(observation)).dump_python(observation, mode="json")
-    rule = {"kind": observation.KIND, **fields}
+    rule = {"kind": observation.KIND, **fields, **OF_APPLICATION}
     text = _REQUIREMENT_TEXTS[observation.KIND].format(**rule)
     requirement = Requirement(text, observation.describe(), observation.is_ok, rule)
     if isinstance(observation, Unmeasured) and observation.is_ok:
@@ -284,7 +284,7 @@ def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
     """
     on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES_BY_KIND)
     by_drill = {run.drill: on_controllers} if on_controllers else {}
-    return {**by_drill, **run.rehearsal.later_controllers}
+    return {**by_drill, **run.table.later_controllers}
 
 
 def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
@@ -298,7 +298,7 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
                 continue
             columns = REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
             title, *other_columns = columns
-            if run.rehearsal.later_controllers:
+            if run.table.later_controllers:
                 title += f" in {drill}"
             cells = list(item.list_cells())
             # The cells of the time and of the restarts each get their verdict.

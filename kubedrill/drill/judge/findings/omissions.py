@@ -5,10 +5,10 @@ from dataclasses import replace
 from enum import Enum
 from typing import NamedTuple
 
-from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.config.value_types import did_you_mean
 from kubedrill.drill.judge.requirements import mark_undecided
-from kubedrill.drill.results.run import Requirement
+from kubedrill.drill.results.doubts import Doubt, DoubtKind, Effect, OmissionKind
+from kubedrill.drill.results.run import OF_APPLICATION, Requirement
 
 # The `kind` of the requirement that an omission becomes.
 OMISSION_KIND = "omission"
@@ -29,7 +29,7 @@ class _Exemption(NamedTuple):
     but_for: DrillClaim | None = None
 
 
-_EXEMPTIONS: dict[OmissionKind, _Exemption] = {
+_EXEMPTIONS: dict[OmissionKind | DoubtKind, _Exemption] = {
     # What a twin, or a cluster from a file of kubeadm, lacks.
     "setting": _Exemption(
         "it concerns production's servers, secrets, hardware or size, and no fault goes through it"
@@ -59,38 +59,40 @@ _EXEMPTIONS: dict[OmissionKind, _Exemption] = {
     "shape": _Exemption("the cluster has no node for that, and the verdict says so"),
     "chosen": _Exemption("the verdict names only what was asked for"),
 }
-# These kinds do not leave a claim open, but refute it.
-_HARMS: tuple[OmissionKind, ...] = ("edit", "failed-job", "harm")
 
 
-def explain_exemption(omission: RunOmission, claims: Collection[DrillClaim]) -> str:
+def explain_exemption(omission: Doubt, claims: Collection[DrillClaim]) -> str:
     """Return why an omission does not bear on a run with these claims; '' if it does."""
     exemption = _EXEMPTIONS.get(omission.kind)
     return exemption.reason if exemption and exemption.but_for not in claims else ""
 
 
-def list_requirements(
-    omissions: Iterable[RunOmission], claims: Collection[DrillClaim]
-) -> list[Requirement]:
-    """Return a missed or undecided requirement for each omission that bears on the verdict."""
-    requirements = []
-    for omission in dict.fromkeys(omissions):
-        if explain_exemption(omission, claims):
-            continue
-        is_harm = omission.kind in _HARMS
-        text = f"{'harm' if is_harm else 'not tested'}: {omission.name}"
-        rule = {"kind": OMISSION_KIND, "omission": omission.kind, "name": omission.name}
-        requirement = Requirement(text, omission.text, False, rule, proven=is_harm)
-        requirements.append(requirement if is_harm else mark_undecided(requirement, ""))
-    return requirements
+def rate(omissions: Iterable[Doubt], claims: Collection[DrillClaim]) -> tuple[Doubt, ...]:
+    """Return each omission once, with its exemption in a run with these claims."""
+    rated = [replace(item, exemption=explain_exemption(item, claims)) for item in omissions]
+    return tuple(dict.fromkeys(rated))
 
 
-def accept(requirement: Requirement, names: Collection[str]) -> Requirement:
-    """Return a requirement as met if it stands for an omission with one of these names."""
-    if requirement.kind != OMISSION_KIND or requirement.rule["name"] not in names:
-        return requirement
-    measured = f"accepted: {requirement.measured}"
-    return replace(requirement, measured=measured, ok=True, undecided="", proven=False)
+def list_requirements(rated: Iterable[Doubt], accepted_names: Collection[str]) -> list[Requirement]:
+    """Return a requirement for each omission that bears on the verdict; met only if accepted."""
+    bearing = [omission for omission in rated if omission.effect is not Effect.NONE]
+    return [_as_requirement(omission, accepted_names) for omission in bearing]
+
+
+def _as_requirement(omission: Doubt, accepted_names: Collection[str]) -> Requirement:
+    is_harm = omission.effect is Effect.FAILS
+    text = f"{'harm' if is_harm else 'not tested'}: {omission.name}"
+    rule: dict[str, object] = {
+        "kind": OMISSION_KIND,
+        "omission": omission.kind,
+        "name": omission.name,
+    }
+    if omission.name in accepted_names:
+        return Requirement(text, f"accepted: {omission.text}", True, rule)
+    if omission.kind == "failed-job":  # it may have needed a server behind the firewall
+        return Requirement(text, omission.text, False, rule | OF_APPLICATION)
+    requirement = Requirement(text, omission.text, False, rule, proven=is_harm)
+    return requirement if is_harm else mark_undecided(requirement, "")
 
 
 def describe_unused(names: Iterable[str], requirements: Collection[Requirement]) -> list[str]:

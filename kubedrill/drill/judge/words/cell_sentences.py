@@ -26,16 +26,16 @@ SHALLOW_KINDS = {"health": "a health check", "connection": "a connection", "pods
 def describe_verdict(run: Run) -> str:
     """Return the sentence of the verdict: the worst impact on clients, and its limit."""
     if run.verdict == "failed":
-        return _describe_failure(run.rehearsal.cells)
+        return _describe_failure(run.table.cells)
     if run.verdict == "inconclusive":
-        return _describe_doubt(run.rehearsal.cells)
-    left_out = f"left out: {', '.join(run.rehearsal.left_out)}" if run.rehearsal.left_out else ""
-    shallow_cells = [cell for cell in run.rehearsal.cells if cell.kind in SHALLOW_KINDS]
+        return _describe_doubt(run.table.cells)
+    left_out = f"left out: {', '.join(run.table.left_out)}" if run.table.left_out else ""
+    shallow_cells = [cell for cell in run.table.cells if cell.kind in SHALLOW_KINDS]
     rows = dict.fromkeys(
         f"{cell.service} (only {SHALLOW_KINDS[cell.kind]})" for cell in shallow_cells
     )
     shallow = f"not tested with real requests: {', '.join(rows)}" if rows else ""
-    return "; ".join(filter(None, [_describe_pass(run.rehearsal.cells), shallow, left_out]))
+    return "; ".join(filter(None, [_describe_pass(run.table.cells), shallow, left_out]))
 
 
 def _describe_pass(cells: Sequence[Cell]) -> str:

@@ -3,24 +3,25 @@
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, Doubt, LimitResult
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, LimitResult
 from kubedrill.drill.judge.measurement import Measurement, to_stored
 from kubedrill.drill.judge.words import phrases
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.run import ProbeInfo, Requirement
 
 DOUBT_TEXTS = {
-    Doubt.SLOW_NODES: "the nodes are slower than real hardware, too slow for a verdict",
-    Doubt.FEW: "too few requests were sent",
-    Doubt.LATE: "no request was sent for {:.1f} s: an outage may have gone unseen",
-    Doubt.EARLIER: "an outage from before went on for {:.2f} s",
-    Doubt.CLOSE: "the requests that were skipped could change that",
-    Doubt.CHANCE: "so few requests in a row may all have gone to dead pods by chance",
-    Doubt.UNFINISHED: "too few good requests followed to show a recovery",
-    Doubt.NOT_MEASURED: "--within sets a limit for it, and it was not measured",
-    Doubt.NO_ROOM: "the rehearsal's cluster lacks what the pod needs",
-    Doubt.UNWATCHED: "for a while, the API did not tell how its containers ended",
-    Doubt.STOPPING: "one of its pods was still stopping at the end; to wait longer: --timeout",
-    Doubt.API_LOST: "an API server was lost with the node, which may be the cause",
+    DoubtKind.SLOW_NODES: "the nodes are slower than real hardware, too slow for a verdict",
+    DoubtKind.FEW: "too few requests were sent",
+    DoubtKind.LATE: "no request was sent for {:.1f} s: an outage may have gone unseen",
+    DoubtKind.EARLIER: "an outage from before went on for {:.2f} s",
+    DoubtKind.CLOSE: "the requests that were skipped could change that",
+    DoubtKind.CHANCE: "so few requests in a row may all have gone to dead pods by chance",
+    DoubtKind.UNFINISHED: "too few good requests followed to show a recovery",
+    DoubtKind.NOT_MEASURED: "--within sets a limit for it, and it was not measured",
+    DoubtKind.NO_ROOM: "the cluster lacks what the pod needs",
+    DoubtKind.UNWATCHED: "for a while, the API did not tell how its containers ended",
+    DoubtKind.STOPPING: "one of its pods was still stopping at the end; to wait longer: --timeout",
+    DoubtKind.API_LOST: "an API server was lost with the node, which may be the cause",
 }
 
 
@@ -86,7 +87,7 @@ def _describe_figure(result: LimitResult) -> str:
     failed = phrases.describe_failed(result.failed, None if is_outage_in_part else result.sent)
     if limit.kind == FAILURES:
         return f"{failed} ({result.figure.value:.1f} %)"
-    if result.doubt is Doubt.FEW and limit.kind != LATENCY:
+    if result.doubt is DoubtKind.FEW and limit.kind != LATENCY:
         return "unknown"
     values = _collect_values(result)
     finding = phrases.LimitFinding.of(
@@ -109,8 +110,8 @@ def _describe_bound(figure: Measurement, limit: float) -> str:
 def _explain_doubt(result: LimitResult) -> str:
     """Return why a result is undecided; '' if it is decided."""
     if result.excuse:
-        return result.excuse.reason
-    if result.doubt is Doubt.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
+        return result.excuse.text
+    if result.doubt is DoubtKind.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
         quantity = "outage" if result.limit.kind == DOWNTIME else "recovery"
         late_seconds = result.unseen_seconds
         late = f", since requests were {late_seconds:.2f} s late" if late_seconds else ""

@@ -20,7 +20,8 @@ def add_notes(run: Run, new_notes: Sequence[str]) -> Run:
 
 def note_failed_requests(run: Run) -> Run:
     """Return a run with a new note on failed requests."""
-    return replace(run, failed_requests=_describe_failed_requests(run))
+    # A table shows them all.
+    return replace(run, failed_requests="" if run.table.cells else _describe_failed_requests(run))
 
 
 def _describe_failed_requests(run: Run) -> str:

@@ -97,9 +97,9 @@ def _list_lines(run: Run) -> list[_Line]:
         steps = [_Line(step, label=f"step {number}") for number, step in enumerate(search.found, 1)]
         is_covered = run.verdict == "passed" or (run.verdict == "failed" and not search.lost)
         return [_Line(search.sentence), *steps, *([] if is_covered else [first]), *others]
-    if run.rehearsal.blocked:
-        return [_Line(blocked_targets.describe_names(run.rehearsal.blocked)), first, *others]
-    if run.verdict != "failed" or run.is_rehearsal or any(item.proven for item in list_unmet(run)):
+    if run.table.blocked:
+        return [_Line(blocked_targets.describe_names(run.table.blocked)), first, *others]
+    if run.verdict != "failed" or run.has_cells or any(item.proven for item in list_unmet(run)):
         return [first, *others]
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.
     missed_by_agents = lost_agents.find_missed(run)
@@ -129,9 +129,9 @@ def _list_reasons(run: Run) -> list[_Line]:
         controllers.describe_pass(controller_requirements) if run.verdict == "passed" else ""
     )
     # If a rehearsal sent no requests and only watched pods, its cells add nothing.
-    if controller_sentence and all(cell.kind == "pods" for cell in run.rehearsal.cells):
+    if controller_sentence and all(cell.kind == "pods" for cell in run.table.cells):
         return [_Line(controller_sentence)]
-    if controller_sentence or run.rehearsal.by_cells:
+    if controller_sentence or run.table.by_cells:
         clauses = [cell_sentences.describe_verdict(run), controller_sentence]
         return [_Line("; ".join(filter(None, clauses)))]
     if run.verdict == "passed":
@@ -173,7 +173,7 @@ def has_unmet_precondition(run: Run) -> bool:
 
 def _is_obstacle(run: Run, item: Requirement) -> bool:
     """Return whether the drill itself met an obstacle, such as a failed task, before its end."""
-    if run.verdict != "inconclusive" or run.is_rehearsal:
+    if run.verdict != "inconclusive" or run.has_cells:
         return False
     return item.undecided == "other" and not item.is_on_probe
 
@@ -182,7 +182,7 @@ def _describe_later_controllers(run: Run) -> list[_Line]:
     """Return the lines for a rehearsal whose verdict came from a follow-up drill on controllers."""
     state = "not met" if run.verdict == "failed" else "undecided"
     lines = []
-    for drill, items in run.rehearsal.later_controllers.items():
+    for drill, items in run.table.later_controllers.items():
         lines += [
             _Line(f"in {drill}, {describe_requirement(run, item)}")
             for item in items

@@ -23,6 +23,7 @@ from kubedrill.drill.report.summary import advice, before, limit_table, on_purpo
 from kubedrill.drill.report.summary.advice import CauseAndCure
 from kubedrill.drill.report.summary.model import EarlierRun, Grid, NextStep, RunSummary
 from kubedrill.drill.report.summary.stored import RunContext
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.run import Failover, Requirement, Run
 from kubedrill.system import formats
 
@@ -30,6 +31,12 @@ _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
 READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
 _READ_THE_TIMELINE = NextStep("read in the report's timeline what happened before that")
 _MEET_THE_PRECONDITION = NextStep("run the drill on a cluster that meets this precondition")
+_STEPS_BY_DOUBT: dict[str, NextStep] = {
+    DoubtKind.ASLEEP: NextStep("keep your machine awake, and run the same command again"),
+    DoubtKind.UNANSWERED: NextStep(
+        "check the port and the path of that probe, and that its pods are ready"
+    ),
+}
 
 
 def summarize(run: Run, context: RunContext) -> RunSummary:
@@ -115,7 +122,7 @@ def _list_grids(run: Run) -> list[Grid]:
 
 def _find_deciding_limit(run: Run) -> Requirement | None:
     """Return the missed limit on requests that the verdict's sentence is about, if any."""
-    if run.verdict != "failed" or run.is_rehearsal:
+    if run.verdict != "failed" or run.has_cells:
         return None
     first = next(iter(sentences.list_unmet(run)), None)
     if first and first.state == "not met" and first.is_on_probe:
@@ -148,16 +155,16 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     # The host was overloaded. The advice depends on what used its CPUs.
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
-    if run.rehearsal.blocked:
-        flags = blocked_targets.format_flags(run.rehearsal.blocked)
+    if run.table.blocked:
+        flags = blocked_targets.format_flags(run.table.blocked)
         return [NextStep(f"only if the test may use that, add: {flags}")]
-    if run.verdict == "failed" and run.rehearsal.by_cells:
+    if run.verdict == "failed" and run.table.by_cells:
         return [_FIX_AND_REPEAT if has_cause else READ_THE_LOGS]
     steps = [diagnosis.step] if diagnosis.step else []
     steps += map(NextStep, flaws.list_steps_to_a_decision(run))
     if not flaws.has_runbook_stopped(run):  # no `--accept` lets it run further
         steps += _advise_on_omissions(run)
-    if not run.is_rehearsal and not run.invocation.is_cluster_temporary:
+    if not run.has_cells and not run.invocation.is_cluster_temporary:
         steps += advice.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps
@@ -168,9 +175,11 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
 
 def _advise_on_doubt(run: Run) -> list[NextStep]:
     """Return the steps for an inconclusive run whose requirements name none."""
+    if run.doubt in _STEPS_BY_DOUBT:
+        return [_STEPS_BY_DOUBT[run.doubt]]
     if sentences.has_unmet_precondition(run):
         return [_MEET_THE_PRECONDITION]
-    if run.drill == "rehearse" and not run.lanes:  # its timeline is empty
+    if run.ended and not run.lanes:  # it stopped in its set-up, so its timeline is empty
         return [_FIX_AND_REPEAT]
     # Of a cluster that kubedrill did not create, no logs are kept.
     return [_READ_THE_TIMELINE if run.cluster.get("context") else READ_THE_LOGS]
@@ -199,7 +208,7 @@ def _list_failures_after_undo(run: Run) -> list[str]:
     This matters only if all limits of the Service apply to specific periods, because the table then
     omits those failures.
     """
-    if run.is_rehearsal:
+    if run.has_cells:
         return []
     notes = []
     for figures in run.figures:

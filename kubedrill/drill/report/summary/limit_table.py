@@ -157,7 +157,7 @@ def _list_failed_probes(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
     failed = []
     for figures in run.figures:
         # A rehearsal's own table has the rows of the user's requests and pods.
-        is_rehearsed = run.is_rehearsal and figures.lane.startswith((USER_PROBE_PREFIX, "pods-"))
+        is_rehearsed = run.has_cells and figures.lane.startswith((USER_PROBE_PREFIX, "pods-"))
         if figures.has_failed_requests and figures.lane not in shown_probes and not is_rehearsed:
             row = limit_rows.build_failed_probe_row(run, figures)
             failed.append(_Entry(_ALL_THE_TIME, row))
@@ -178,7 +178,7 @@ def _list_unlimited(run: Run) -> Iterator[_Entry]:
 
     The drill `measure` sets no limits. For it, also yield API writes and each probe that failed.
     """
-    if run.is_rehearsal:  # it has its own table
+    if run.has_cells:  # it has its own table
         return
     for figures in run.figures:
         is_notable = figures.has_failed_requests or figures.lane == "api-write"
@@ -347,7 +347,7 @@ def list_judged_figures(run: Run) -> dict[str, float]:
     # Take only results with a definite verdict.
     figures = [
         (f"{cell.service}: longest outage, {cell.event}", cell.downtime)
-        for cell in run.rehearsal.cells
+        for cell in run.table.cells
         if cell.requests and cell.state in ("ok", "failed", "known")
     ]
     for row in list_all_rows(run):

@@ -50,7 +50,7 @@ def list_intended(run: Run) -> list[IntendedOutage]:
     No outage is intended if it hit the user's Service, or in a rehearsal of the user's
     application, or in a run that stopped early.
     """
-    if run.is_rehearsal or run.has_stopped_early:
+    if run.has_cells or run.has_stopped_early:
         return []
     outages = []
     for figures in run.figures:

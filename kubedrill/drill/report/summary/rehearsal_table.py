@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.judge.services.crashes import CRASH_EXPLANATION
 from kubedrill.drill.judge.words import cell_sentences, phrases
 from kubedrill.drill.report import cells
 from kubedrill.drill.report.summary.model import Grid
@@ -23,9 +24,9 @@ _HOW_TO_TEST_REQUESTS = (
 
 def list_grids(run: Run) -> list[Grid]:
     """Return the table of a rehearsal, and the one with the fixes; nothing for a drill."""
-    grids = [_build_grid(run.rehearsal.cells, "")] if has_cells(run) else []
-    if run.rehearsal.with_fixes:
-        grids.append(_build_grid(run.rehearsal.with_fixes, cells.describe_fix_effect(run)))
+    grids = [_build_grid(run.table.cells, "")] if has_cells(run) else []
+    if run.table.with_fixes:
+        grids.append(_build_grid(run.table.with_fixes, cells.describe_fix_effect(run)))
     return grids
 
 
@@ -59,7 +60,7 @@ def list_warnings(run: Run) -> list[str]:
     notes = [f"during {event}, {text}" for text, event in first_events.items()]
     # If a node crash passed although a share of the requests failed, say why that is unavoidable.
     if not list_causes(run) and any(map(cells.shows_share, _list_cells_of_services(run))):
-        notes.append(cells.CRASH_EXPLANATION)
+        notes.append(CRASH_EXPLANATION)
     return notes
 
 
@@ -69,7 +70,7 @@ def _list_relevant_cells(run: Run) -> list[Cell]:
     The separate table of controllers already shows everything that is known about these.
     """
     drills = controllers.group_by_drill(run)
-    table = run.rehearsal.cells
+    table = run.table.cells
     quiet = [cell for cell in table if cell.event in drills and cell.kind == "pods"]
     return [cell for cell in table if cell not in quiet or cell.failed or cell.warnings]
 

@@ -62,13 +62,13 @@ def _has_same_services(first: Run, second: Run) -> bool:
 
     The same `rehearse` command tests a different application when it is run in another directory.
     """
-    if first.is_rehearsal and second.is_rehearsal:
+    if first.has_cells and second.has_cells:
         return bool(_list_services(first) & _list_services(second))
-    return not first.is_rehearsal and not second.is_rehearsal
+    return not first.has_cells and not second.has_cells
 
 
 def _list_services(run: Run) -> set[str]:
-    return {cell.service for cell in run.rehearsal.cells if cell.requests}
+    return {cell.service for cell in run.table.cells if cell.requests}
 
 
 def _load(directory: Path) -> Run | None:

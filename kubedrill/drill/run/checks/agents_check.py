@@ -110,7 +110,7 @@ class AgentsCheck:
         # An overloaded host can excuse a slow reconnection, but not agents that are configured with
         # the dead server.
         excusable_windows = [] if are_tied_to_dead_node else [(died_at, lab.now())]
-        lab.internal.add_requirement(requirement, excusable_windows)
+        lab.record.add_requirement(requirement, excusable_windows)
 
     def _await_data(self, plugin_name: str, nodes: list[str], died_at: float) -> list[str]:
         """Wait until the nodes' agents get data from the API. Return the nodes that got none."""
@@ -132,7 +132,7 @@ class AgentsCheck:
             contextlib.suppress(TimedOut),
             live_line.waiting_for(f"the agents of {plugin_name} to reach the API"),
         ):
-            lab.internal.expect_quietly(
+            lab.poll(
                 update_silent_nodes,
                 lambda remaining: (not remaining, ", ".join(remaining)),
                 within=seconds_left,

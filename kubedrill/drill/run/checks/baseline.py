@@ -8,9 +8,9 @@ from kubedrill.cluster.kube.client import Kube, PodSnapshot
 from kubedrill.cluster.kube.network import API_PORT
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import failures
-from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.probes import manifest as probe_manifest
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.drill.run import workload
 from kubedrill.drill.run.checks import dns
 from kubedrill.drill.run.observer import Observer
@@ -105,7 +105,7 @@ def require_working_probes(
         return [name for name in monitor.names() if not monitor.works(name)]
 
     try:
-        lab.internal.expect_quietly(
+        lab.poll(
             list_failing_probes,
             lambda names: (not names, ", ".join(names)),
             within=RECOVERY_TIMEOUT,

@@ -147,7 +147,7 @@ class DiskCheck:
             lost_lease=not self._is_manager_running(),
         )
         self.steps.append(step)
-        lab.internal.readings += step.list_readings()
+        lab.record.readings += step.list_readings()
         lab.say(f"{step}: {', '.join(step.harms) or 'nothing gave way'}")
 
     def await_quick_syncs(self) -> None:
@@ -196,7 +196,7 @@ class DiskCheck:
 
         def becomes_unready(name: str) -> bool:
             with contextlib.suppress(TimedOut):
-                lab.internal.expect_quietly(
+                lab.poll(
                     lambda: client.list_unready_servers({name: self._servers[name]}),
                     lambda reasons: (bool(reasons), ""),
                     # `within` is multiplied by the nodes' slowness, which `seconds` already

@@ -214,7 +214,7 @@ def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
         return len(used_servers) >= len(servers), ", ".join(used_servers)
 
     with contextlib.suppress(TimedOut):
-        lab.internal.expect_quietly(lab.endpoint.list_servers, are_used, within=within, every=2)
+        lab.poll(lab.endpoint.list_servers, are_used, within=within, every=2)
 
 
 def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> None:
@@ -271,7 +271,7 @@ def await_plugin(lab: Lab) -> None:
 def require_quorum(lab: Lab) -> None:
     """Require that etcd was never seen without a quorum. Call it after `lab.verify`."""
     history = lab.monitor.recorder.read()
-    lab.internal.add_requirement(quorum.require_kept(history, lab.figures("api-write").windows))
+    lab.record.add_requirement(quorum.require_kept(history, lab.figures("api-write").windows))
 
 
 def note_help_of_balancer(lab: Lab) -> None:

@@ -1,14 +1,13 @@
-"""Check that a run's measurements can be trusted, whatever the cluster did."""
+"""Check that the host's clock has run steadily during a run."""
 
 from collections.abc import Sequence
 from typing import Protocol
 
 from kubedrill.cluster.host.clock import Jump
-from kubedrill.drill.judge import requirements as rules
-from kubedrill.drill.run.probe_limits import SampledRun
+from kubedrill.drill.results.doubts import EVERYTHING, Doubt, DoubtKind
 
 
-class NarratedRun(SampledRun, Protocol):
+class NarratedRun(Protocol):
     """The members of `Lab` that this module needs."""
 
     def say(self, text: str) -> None: ...
@@ -16,23 +15,19 @@ class NarratedRun(SampledRun, Protocol):
     def fact(self, name: str, value: object) -> None: ...
 
 
-def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
-    """Add a requirement if the host slept, and one if a probe never got a good response.
+def list_doubts(lab: NarratedRun, jumps: Sequence[Jump]) -> list[Doubt]:
+    """Return a doubt if the host slept, which expires leases.
 
     A step of the wall clock is only reported: runs are timed with a monotonic clock.
     """
     _report_clock_steps(lab, jumps)
-    sleeps = [(jump.at, jump.slept) for jump in jumps if jump.slept]
-    figures_by_title = {}
-    for name in lab.monitor.samples():
-        figures = lab.figures(name)
-        figures_by_title[lab.monitor.find_probe(figures.lane).title] = figures
-    # Each of these two is None if its condition holds.
-    sleep_violation = rules.awake(sleeps)
-    response_violation = rules.answered(figures_by_title)
-    for violation in (sleep_violation, response_violation):
-        if violation is not None:
-            lab.internal.add_requirement(violation)
+    sleeps = [
+        f"slept for {jump.slept:.1f} s, until {jump.at:.0f} s after the start"
+        for jump in jumps
+        if jump.slept
+    ]
+    text = f"your machine {'; it '.join(sleeps)}"
+    return [Doubt(DoubtKind.ASLEEP, text, scope=EVERYTHING)] if sleeps else []
 
 
 def _report_clock_steps(lab: NarratedRun, jumps: Sequence[Jump]) -> None:

@@ -47,16 +47,16 @@ class Watchers(NamedTuple):
 @contextlib.contextmanager
 def keep_log_enabled(lab: Lab) -> Iterator[None]:
     """Keep the audit log enabled during a block. Restart the API servers only if necessary."""
-    if lab.internal.controllers.is_audited:
+    if lab.controllers.is_audited:
         yield
         return
     logging = contextlib.nullcontext() if audit_log.is_built_in(lab) else _restart_with_log(lab)
     with logging:
-        lab.internal.controllers.is_audited = True
+        lab.controllers.is_audited = True
         try:
             yield
         finally:
-            lab.internal.controllers.is_audited = False
+            lab.controllers.is_audited = False
 
 
 @contextlib.contextmanager
@@ -136,13 +136,13 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
         return [*sorted(lost_pods), *sorted(lost_resources)]
 
     with contextlib.suppress(TimedOut):
-        lab.internal.expect_quietly(
+        lab.poll(
             list_missing, lambda missing: (not missing, ""), within=DEFAULT_LIMIT_SECONDS, every=2
         )
-    lab.internal.controllers.lost_pods = lost_pods
+    lab.controllers.lost_pods = lost_pods
     # Missing watches count against the user's pods only if one of these had a connection.
     if before.pods:
-        lab.internal.controllers.lost_resources = lost_resources
+        lab.controllers.lost_resources = lost_resources
     elif lost_resources:
         lab.note(
             "no pod of yours had a connection to the API, but since its restart for the audit log "

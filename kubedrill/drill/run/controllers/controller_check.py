@@ -73,7 +73,7 @@ class ControllerCheck:
         only_on = workers if len(workers) < len(pod_nodes) else []
         hello_pods = workload.run_hello(lab, _HELLO_REPLICAS, only_on=only_on)
         self.built_in = BuiltInReactions(lab, hello_pods)
-        self._reactions = [*lab.internal.controllers.reactions, *self.built_in.list_all()]
+        self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
         self._healthy_times = self._try_reactions()
         lab.baseline(_BASELINE_SECONDS)
         resources = lab.kubectl("api-resources", "--no-headers", check=False).stdout
@@ -104,12 +104,12 @@ class ControllerCheck:
         """Return the seconds that each reaction takes on the healthy cluster."""
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in self._reactions]
-        user_timers = timers[: len(lab.internal.controllers.reactions)]
+        user_timers = timers[: len(lab.controllers.reactions)]
         for timer in user_timers:
             _require_no_effect_yet(timer)
         with live_line.waiting_for("each reaction on the healthy cluster"):
             within = max((timer.give_up_seconds for timer in timers), default=0) + _EXTRA_TIMEOUT
-            lab.internal.expect_quietly(
+            lab.poll(
                 lambda: _poll_timers(timers),
                 _is_nothing_awaited,
                 within=within,
@@ -131,8 +131,8 @@ class ControllerCheck:
         """
         lab = self._lab
         longest_extra_limit = max((reaction.within or 0 for reaction in more), default=0)
-        within = max(lab.internal.controllers.within, longest_extra_limit)
-        limit = lab.cluster.limit(lab.internal.controllers.choose_limit(within))
+        within = max(lab.controllers.within, longest_extra_limit)
+        limit = lab.cluster.limit(lab.controllers.choose_limit(within))
         reactions = list(more)
         reactions += [replace(reaction, within=within) for reaction in self._reactions]
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
@@ -177,14 +177,11 @@ class ControllerCheck:
         # A controller that was late in an earlier reference run (the baseline) is allowed more
         # time.
         allowances = [
-            lab.internal.controllers.find_allowance(name, limit)
-            for name in lab.internal.controllers.baseline
+            lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline
         ]
         timeout = max([within, *allowances]) + _EXTRA_TIMEOUT
         with live_line.waiting_for("controllers to watch and react again"):
-            lab.internal.expect_quietly(
-                list_awaited, _is_nothing_awaited, within=timeout, every=_POLL_INTERVAL
-            )
+            lab.poll(list_awaited, _is_nothing_awaited, within=timeout, every=_POLL_INTERVAL)
 
     def _list_rows(self, fault: Interruption, limit: float) -> list[ControllerRow | Unmeasured]:
         """Return each workload's result so far, from its requests before and after the fault."""
@@ -193,18 +190,14 @@ class ControllerCheck:
         # Take the earliest start of the fault: an API server that shuts down ends watches before
         # `since`.
         fault_starts = [
-            span.injected
-            for span in lab.internal.spans
-            if span.injected >= self._pods_before.moment
+            span.injected for span in lab.record.spans if span.injected >= self._pods_before.moment
         ]
         before = replace(self._pods_before, moment=min([fault.since, *fault_starts]))
         comparison = WatchComparison(self.read_log(), before, self._read_workloads(), fault, now)
         rows = comparison.list_rows(limit)
         for index, row in enumerate(rows):
             if isinstance(row, ControllerRow):
-                rows[index] = replace(
-                    row, known=lab.internal.controllers.find_allowance(row.name, limit)
-                )
+                rows[index] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
         return rows
 
     def add_reactions(self, reactions: Sequence[Reaction]) -> None:
@@ -213,7 +206,7 @@ class ControllerCheck:
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         within = max(timer.give_up_seconds for timer in timers) + _EXTRA_TIMEOUT
         with live_line.waiting_for("further reactions"):
-            lab.internal.expect_quietly(
+            lab.poll(
                 lambda: _poll_timers(timers),
                 _is_nothing_awaited,
                 within=within,
@@ -251,7 +244,7 @@ class ControllerCheck:
         frozen = [name for pod, name in self.workloads.items() if pod in self._frozen_pods]
         lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
 
-        demands = lab.internal.controllers
+        demands = lab.controllers
         # Only `kubedrill rehearse` sets `has_requests`. Otherwise, the user's services count.
         if demands.has_requests is None:
             demands = replace(demands, has_requests=bool(lab.monitor.own_services))
@@ -296,7 +289,7 @@ class ControllerCheck:
         may_be_late = has_recovery_time or isinstance(observation, RestartCount)
         # Slow nodes explain even a wait of no length.
         delay = self._recovery_window if may_be_late else (lab.now(), lab.now())
-        lab.internal.add_requirement(requirement, [delay] if requirement.state == "not met" else ())
+        lab.record.add_requirement(requirement, [delay] if requirement.state == "not met" else ())
 
 
 def _require_no_effect_yet(timer: ReactionTimer) -> None:

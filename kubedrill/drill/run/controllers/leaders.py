@@ -139,7 +139,7 @@ class Leaders:
             is_over = not unmatched or self._lab.now() - began_at > _RENEWAL_SECONDS
             return is_over, ", ".join(unmatched)
 
-        leaders, _ = self._lab.internal.expect_quietly(
+        leaders, _ = self._lab.poll(
             read_leaders, are_all_matched, within=2 * _RENEWAL_SECONDS, every=2
         )
         return leaders
@@ -210,7 +210,7 @@ class Leaders:
 
         within = leader.takeover_limit
         if not leader.standbys:
-            within += self._lab.internal.controllers.within
+            within += self._lab.controllers.within
         name = f"another takes the Lease {leader.lease}"
         return Reaction(name, lambda _: None, has_successor, within)
 
@@ -223,7 +223,7 @@ class Leaders:
         old_leader = OldLeader(leader.pod, leader.standbys, self._frozen_at, woke_at, deadline)
         progress = _StandDownProgress(
             old_leader,
-            pending_changes=[reaction.change for reaction in lab.internal.controllers.reactions],
+            pending_changes=[reaction.change for reaction in lab.controllers.reactions],
             quiet_since=deadline,
         )
 

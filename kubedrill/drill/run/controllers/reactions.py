@@ -32,9 +32,9 @@ class ReactionTimer:
         self._lab = lab
         self.reaction = reaction
         self.token = f"k{secrets.token_hex(4)}"
-        self._limit = lab.cluster.limit(lab.internal.controllers.choose_limit(reaction.within))
+        self._limit = lab.cluster.limit(lab.controllers.choose_limit(reaction.within))
         # A longer limit if the reaction was already late in an earlier reference run; otherwise 0.
-        self._allowance = lab.internal.controllers.find_allowance(reaction.name, self._limit)
+        self._allowance = lab.controllers.find_allowance(reaction.name, self._limit)
         # A reaction with a `conclude` function works out its own result from what it has observed.
         # So it must be observed for its full time, even if the limit is shorter.
         observation_time = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0

@@ -1,13 +1,13 @@
 """Wait for the probes that are still down at the end of a drill, and fail if one never returns."""
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import failures, outages
 from kubedrill.drill.results.run import ProbeFigures, Requirement
-from kubedrill.drill.run.lab_parts.internals import LabInternals
+from kubedrill.drill.run.lab_parts.lab_record import LabRecord
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.system import live_line
 from kubedrill.system.errors import TimedOut
@@ -21,17 +21,21 @@ class _ProbingLab(Protocol):
     """The members of `Lab` that this module uses."""
 
     cluster: Cluster
-    internal: LabInternals
+    record: LabRecord
     monitor: Monitor
 
     def figures(self, probe: str) -> ProbeFigures: ...
+
+    def poll[T](
+        self, read: Callable[[], T], check: Callable[[T], object], *, within: float, every: float
+    ) -> T: ...
 
 
 def await_probes(lab: _ProbingLab, down_probes: Sequence[str]) -> Sequence[str]:
     """Return those of the probes that are down even after a wait."""
     titles = ", ".join(lab.monitor.find_probe(name).title for name in down_probes)
     with contextlib.suppress(TimedOut), live_line.waiting_for(f"responses to: {titles}"):
-        lab.internal.expect_quietly(
+        lab.poll(
             lab.monitor.list_down_probes, set(down_probes).isdisjoint, within=_TIMEOUT, every=2
         )
     return [name for name in lab.monitor.await_proven_recoveries() if name in down_probes]
@@ -51,4 +55,4 @@ def require_probes(lab: _ProbingLab, down_probes: Sequence[str], waited_from: fl
         measured = f"it was still down {end - waited_from:.0f} s later ({last.detail})"
         requirement = Requirement(f"{probe.title}: works again after the drill", measured, False)
         may_be_slowness = failures.is_timeout(probe, last)
-        lab.internal.add_requirement(requirement, [(waited_from, end)] if may_be_slowness else ())
+        lab.record.add_requirement(requirement, [(waited_from, end)] if may_be_slowness else ())

@@ -12,8 +12,8 @@ from kubedrill.cluster.nodes.base import KUBERNETES_ROLES
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.faults.perform import NoControlPlane
 from kubedrill.drill.faults.targets import NoTarget
-from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.drill.run import timeouts
 from kubedrill.drill.run.checks import baseline
 from kubedrill.drill.run.output.narrator import Narrator, WaitProgress

@@ -10,10 +10,10 @@ import threading
 from collections.abc import Callable
 
 from kubedrill.cluster.nodes.base import Node
-from kubedrill.drill.judge import timelines
-from kubedrill.drill.judge.timelines import Poll
 from kubedrill.drill.results import observed
 from kubedrill.drill.results.observed import StateSpan
+from kubedrill.drill.run.recording import timelines
+from kubedrill.drill.run.recording.timelines import Poll
 from kubedrill.system.errors import KubedrillError
 
 # Seconds between two polls of the node's state, at rest and while a fault changes it.

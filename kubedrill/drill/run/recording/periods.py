@@ -1,7 +1,6 @@
 """The parts of a run to which a limit can apply."""
 
 from collections.abc import Callable
-from typing import NamedTuple
 
 from kubedrill.drill.results.run import Window
 
@@ -25,22 +24,6 @@ class FaultPeriod:
 
     def close(self, undone_at: float) -> None:
         self._undone_at = undone_at
-
-
-class CrashPeriod(NamedTuple):
-    """Faults of one block that no operator would plan.
-
-    Args:
-        in_place: when they had all been injected.
-        undo: when their undo began.
-        is_aimed_at_service: whether they stop or slow a Service as a whole.
-    """
-
-    start: float
-    in_place: float
-    undo: float
-    hits_control_plane: bool
-    is_aimed_at_service: bool
 
 
 # None stands for the whole run.

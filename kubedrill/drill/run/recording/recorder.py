@@ -14,10 +14,10 @@ from kubedrill.cluster.kube.components import etcd
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import namespaced_name
 from kubedrill.cluster.operate.cluster import Cluster
-from kubedrill.drill.judge import timelines, windows
+from kubedrill.drill.judge import windows
 from kubedrill.drill.results.observed import ClusterHistory, ObservedPod, StateChange, StateSpan
 from kubedrill.drill.results.run import ClusterEvent, Window
-from kubedrill.drill.run.recording import comparisons
+from kubedrill.drill.run.recording import comparisons, timelines
 from kubedrill.drill.run.recording.node_watch import NodeWatch
 from kubedrill.drill.run.recording.object_watch import REQUEST_SECONDS, ObjectWatch
 from kubedrill.drill.run.recording.pod_watch import PodWatch, SeenPod

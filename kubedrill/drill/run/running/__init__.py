@@ -1,1 +1,1 @@
-"""The stages of `runner.measure`, in order: `drill_call.py`, `wind_down.py`, `run_record.py`."""
+"""The stages of a run: `drill_call.py`, `wind_down.py`, `run_record.py` and `conclusion.py`."""

@@ -8,6 +8,7 @@ from kubedrill.cluster.operate.membership.drain import DrainFailed
 from kubedrill.drill.faults.errors import FaultRefused, HealFailed
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import DOWNTIME
+from kubedrill.drill.judge.services.record import ProbeLimit, ServicesRecord
 from kubedrill.drill.judge.verdict import (
     INTERRUPTED,
     Ending,
@@ -15,12 +16,12 @@ from kubedrill.drill.judge.verdict import (
     InterruptedWithResults,
     Unmet,
 )
+from kubedrill.drill.results.doubts import Doubt, DoubtKind
 from kubedrill.drill.run import Scenario, timeouts
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.lab_parts import entering
 from kubedrill.drill.run.output import mistakes
-from kubedrill.drill.run.probe_limits import UserLimit
-from kubedrill.drill.run.user_services import production_timers
+from kubedrill.drill.run.user_services import service_record
 from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.system.check_results import VacuousCheck
 from kubedrill.system.errors import KubedrillError
@@ -32,26 +33,26 @@ def call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         with entering.recording() as calls:
             ending = _call_body(drill, lab, watching)
         if ending.error:
-            lab.internal.notice_failure(ending.error)
+            lab.record.notice_failure(ending.error)
     except KeyboardInterrupt:
         return INTERRUPTED
     return _check_faults_began(drill, lab, calls, ending)
 
 
 def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
-    lab.internal.services.target = watching.target
-    lab.internal.accepted_omissions = watching.accepted
+    lab.services.target = watching.target
+    lab.record.accept(watching.accepted)
     lab.probe_limits.user_limits = [
-        UserLimit(limit.probe_name, limit.kind or DOWNTIME, limit.seconds)
+        ProbeLimit(limit.probe_name, limit.kind or DOWNTIME, limit.seconds)
         for limit in watching.parse_limits()
     ]
-    lab.probe_limits.short_grace = production_timers.find_short_grace(drill, lab)
+    lab.services.declare(ServicesRecord(saved_grace=service_record.measure_saved_grace(drill, lab)))
     lab.internal.is_users_drill = drill.is_users
     try:
         _claim_control_plane(drill, lab)
         for service in watching.services:
-            lab.internal.services.add(service)
-        reject_false_result(drill.body(lab))
+            lab.services.add(service)
+        _reject_false_result(drill.body(lab))
     except InterruptedWithResults:
         return Ending(is_interrupted=True)
     except (Unmet, DrainFailed) as error:
@@ -83,9 +84,9 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
 def _claim_control_plane(drill: Scenario, lab: Lab) -> None:
     """Record that a drill restarts or stops API servers. End it if production cannot bear that."""
     if drill.endpoint or not drill.reuse:
-        lab.internal.claims.add(DrillClaim.CONTROL_PLANE)
-    for omission in lab.internal.omissions:
-        is_open = omission.name not in lab.internal.accepted_omissions
+        lab.record.claims.add(DrillClaim.CONTROL_PLANE)
+    for omission in lab.record.omissions:
+        is_open = omission.name not in lab.record.accepted_omissions
         if drill.endpoint and omission.kind == "load-balancer" and is_open:
             raise Inconclusive(omission.text)
 
@@ -95,7 +96,7 @@ def _check_faults_began(
 ) -> Ending:
     """Return the drill's ending; an inconclusive one if `lab.fault` was called without `with`."""
     unentered_calls = [call for call in calls if not call.entered]
-    if unentered_calls and not ending.untrustworthy:
+    if unentered_calls and not ending.doubt:
         first = unentered_calls[0]
         mistake = f"{first.function}(...) breaks nothing; put `with` before it"
         return Ending.of(Inconclusive(f"{first.file}, line {first.line}: {mistake}"))
@@ -105,7 +106,7 @@ def _check_faults_began(
 
 
 def _end_with_failure(lab: Lab, error: Unmet | DrainFailed) -> Ending:
-    lab.internal.add_failure(error)
+    lab.record.add_failure(error)
     wait = timeouts.find_wait(error, lab.now())
     return Ending(str(error), wait=wait, is_after_sampling=lab.internal.has_verified)
 
@@ -118,10 +119,11 @@ def _find_error_before_undos(error: BaseException | None) -> BaseException | Non
 
 
 def _end_inconclusively(lab: Lab, reason: str) -> Ending:
-    return Ending(reason, is_after_sampling=lab.internal.has_verified).without_blame()
+    ending = Ending(is_after_sampling=lab.internal.has_verified)
+    return ending.with_doubt(Doubt(DoubtKind.BROKEN, reason))
 
 
-def reject_false_result(result: object) -> None:
+def _reject_false_result(result: object) -> None:
     """Raise if a drill returns False or (False, why), as if it were a check."""
     truth_value = result[0] if isinstance(result, tuple) and result else result
     if truth_value is False:

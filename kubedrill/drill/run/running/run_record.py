@@ -1,7 +1,6 @@
 """Turn what a lab has collected into a `Run` that awaits its verdict, and save a judged one."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Protocol
@@ -10,7 +9,8 @@ from kubedrill.cluster.host import cpu
 from kubedrill.cluster.host.clock import RunClock
 from kubedrill.cluster.operate.health import logs
 from kubedrill.drill.judge.findings import omissions
-from kubedrill.drill.judge.record import Measurements, RunRecord
+from kubedrill.drill.judge.measurements import Measurements
+from kubedrill.drill.judge.record import RunRecord
 from kubedrill.drill.results import history, observed, private_hosts, run_files
 from kubedrill.drill.results.run import (
     DrillRecord,
@@ -67,29 +67,26 @@ def build(
         machine=docker_cores.describe_machine(cluster),
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
-        faults=tuple(lab.internal.spans),
+        faults=tuple(lab.record.spans),
         events=monitor.recorder.list_events(),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=figures,
-        targets=lab.internal.targets,
-        facts=lab.internal.facts,
-        remarks=tuple(lab.internal.notes),
-        background=tuple(lab.internal.background),
+        targets=lab.record.targets,
+        facts=lab.record.facts,
+        remarks=tuple(lab.record.notes),
+        background=tuple(lab.record.background),
         software=RunSoftware(
             parts=cluster.parts, version=version.describe(), plugin=caretaker.plugin
         ),
         recorded=DrillRecord(
             summary=lab.summary,
-            readings=tuple(lab.internal.readings),
-            tasks=tuple(lab.internal.tasks),
-            cuts=lab.internal.cuts,
-            expectations=tuple(lab.internal.expectations) if is_users else (),
+            readings=tuple(lab.record.readings),
+            tasks=tuple(lab.record.tasks),
+            cuts=lab.record.cuts,
+            expectations=tuple(lab.record.expectations) if is_users else (),
             is_users=is_users,
-            placement=lab.internal.services.watched.placement,
-            omissions=tuple(
-                replace(item, exemption=omissions.explain_exemption(item, lab.internal.claims))
-                for item in dict.fromkeys(lab.internal.omissions)
-            ),
+            placement=lab.services.watched.placement,
+            omissions=omissions.rate(lab.record.omissions, lab.record.claims),
         ),
         endpoint=EndpointRecord(
             name=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
@@ -105,9 +102,9 @@ def save(
     pages: PageWriter,
     directory: Path,
     cpu_usage: cpu.TimeAndLoad,
-    record: RunRecord,
     measured: Measurements,
     final_run: Run,
+    record: RunRecord,
 ) -> None:
     """Save a run with its report and its line of history.
 
@@ -151,7 +148,7 @@ def _does_api_respond(lab: Lab) -> bool:
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.waiting_for("the API"):
-            lab.read(lab.api.readyz, within=0 if lab.internal.is_judged_broken else 6)
+            lab.read(lab.api.readyz, within=0 if lab.is_judged_broken else 6)
     except TimedOut:
         return False
     return True

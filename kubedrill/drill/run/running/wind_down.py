@@ -3,23 +3,19 @@
 import contextlib
 from dataclasses import replace
 
-from kubedrill.cluster.twin.running import shape
 from kubedrill.drill.faults.injection import describe_unhealed, heal
 from kubedrill.drill.faults.undo import interruptions, whole_cluster
 from kubedrill.drill.faults.undo.journal import Journal
-from kubedrill.drill.judge.findings import omissions
-from kubedrill.drill.judge.load import Wait
+from kubedrill.drill.judge.dns_outages import DNS_OUTAGE_SECONDS, DNS_PROBE
+from kubedrill.drill.judge.limits import DOWNTIME, RequestLimit
 from kubedrill.drill.judge.record import RunRecord
-from kubedrill.drill.judge.verdict import (
-    INTERRUPTED,
-    Ending,
-    RunDoubt,
-)
+from kubedrill.drill.judge.verdict import INTERRUPTED, INTERRUPTED_AT_PAUSE, Ending
+from kubedrill.drill.results.doubts import CHECKS, EVERYTHING, NOTHING, Doubt, DoubtKind, Wait
 from kubedrill.drill.run.caretaker import Caretaker
 from kubedrill.drill.run.checks import firewall_check
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.sampling import probe_pod
-from kubedrill.drill.run.user_services import default_limits, production_timers
+from kubedrill.drill.run.user_services import service_record
 from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.system import endings, live_line
 from kubedrill.system.errors import KubedrillError
@@ -49,9 +45,9 @@ def finish(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -
     if not interruptions.is_undo_needless():
         for line in describe_unhealed(journal):
             lab.note(line)
-    if lab.internal.was_stopped_at_pause:  # the failure was known before the signal
-        return RunRecord(ending=replace(INTERRUPTED, spoils="nothing"))
-    return RunRecord(ending=INTERRUPTED)
+    return RunRecord(
+        ending=INTERRUPTED_AT_PAUSE if lab.record.was_stopped_at_pause else INTERRUPTED
+    )
 
 
 def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> RunRecord:
@@ -60,40 +56,46 @@ def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) 
     stopped_at = lab.now()
     with live_line.waiting_for("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
-        health_problems = [] if lab.internal.is_judged_broken else caretaker.unhealthy(lab)
+        health_problems = [] if lab.is_judged_broken else caretaker.unhealthy(lab)
     health_wait = None if undo_errors else Wait(stopped_at, lab.now())
     for loss in lab.internal.rollbacks.describe_losses():
         lab.note(loss)
     # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
-    has_had_its_try = lab.internal.is_judged_broken and lab.internal.has_verified
+    has_had_its_try = lab.is_judged_broken and lab.internal.has_verified
     if not has_had_its_try:
-        monitor.complete(tries_once=lab.internal.is_judged_broken)
+        monitor.complete(tries_once=lab.is_judged_broken)
 
     # Missing samples are no further doubt if the drill ended inconclusively before sampling began.
     has_sampled = bool(monitor.names())
-    expects_samples = (
-        has_sampled or not ending.untrustworthy
-    ) and not lab.internal.is_judged_broken
+    expects_samples = (has_sampled or not ending.doubt) and not lab.is_judged_broken
     doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
-    doubts += map(RunDoubt, lab.doubts)
+    doubts += [Doubt(DoubtKind.BROKEN, text, scope=EVERYTHING) for text in lab.doubts]
     # These came after all measurements, so they cannot explain a failure.
-    doubts += map(RunDoubt.of_pass, undo_errors)
-    doubts += [RunDoubt.of_pass(problem, health_wait) for problem in health_problems]
+    doubts += [Doubt(DoubtKind.BROKEN, error) for error in undo_errors]
+    doubts += [Doubt(DoubtKind.BROKEN, problem, wait=health_wait) for problem in health_problems]
     # Nothing was sampled, and the drill's error is the reason.
     if doubts and ending.error and not has_sampled:
-        doubts.append(RunDoubt.of_pass(ending.error))
-    if ending.late and lab.internal.spans and not undo_errors and not health_problems:
-        fault_start, _ = lab.internal.span()
-        error = f"{ending.error}; the second try worked"
-        ending = replace(ending, error=error, wait=Wait(fault_start, stopped_at))
-    unused_flags = _check_user_flags(
+        doubts.append(Doubt(DoubtKind.BROKEN, ending.error))
+
+    if ending.late and lab.record.spans and not undo_errors and not health_problems:
+        fault_start, _ = lab.record.span()
+        ending = ending.with_remark(f"{ending.error}; the second try worked")
+        ending = replace(ending, wait=Wait(fault_start, stopped_at))
+
+    unused_flags = _list_unused_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
-    doubts += map(RunDoubt.of_pass, unused_flags)
-    blocked = firewall_check.find_doubt(lab)
-    _judge_omissions(lab, has_finished=not ending.error)
-    survived = tuple(lab.internal.survived_waits)
-    return RunRecord(ending=ending, doubts=tuple(doubts), blocked=blocked, survived=survived)
+    doubts += [Doubt(DoubtKind.INCOMPLETE, text) for text in unused_flags]
+    lab.services.add_final_notes()
+    services = service_record.complete(lab)
+    _require_lookups(lab)
+    return RunRecord(
+        ending=ending,
+        doubts=tuple(doubts),
+        blocked=firewall_check.list_blocked(lab),
+        survived=tuple(lab.record.survived_waits),
+        services=services,
+    )
 
 
 def abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
@@ -118,62 +120,50 @@ def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
     try:
         if not journal.is_empty() and not endings.are_waits_ended():
             undo_cluster = whole_cluster.cluster_undo(name, console)
-            for line in heal(lab.internal.cluster_nodes, journal, console.say, undo_cluster):
+            for line in heal(lab.fault_nodes, journal, console.say, undo_cluster):
                 console.say(line)
     except KubedrillError as error:
         return [f"not all faults could be undone: {error.what}"]
     return []
 
 
-def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
+def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[Doubt]:
     """Return why the samples of a run cannot be trusted."""
-    if lab.internal.is_judged_broken:
+    if lab.is_judged_broken:
         return []
     with live_line.waiting_for("the API, to look at the probe's pod"):
         pod_problems = probe_pod.list_doubts(lab)
-    doubts = [
-        RunDoubt(reason, frozenset(lab.monitor.list_pod_probe_names())) for reason in pod_problems
-    ]
-    if expects_samples:
-        for reason in lab.monitor.doubts():
-            doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
+    # A requirement that names no probe may have used any of them.
+    pod_scope = (*lab.monitor.list_pod_probe_names(), *CHECKS)
+    doubts = [Doubt(DoubtKind.BROKEN, problem, scope=pod_scope) for problem in pod_problems]
+    for reason in lab.monitor.doubts() if expects_samples else ():
+        probes = lab.monitor.doubted_probes.get(reason)
+        scope = (*sorted(probes), *CHECKS) if probes else NOTHING
+        doubts.append(
+            Doubt(DoubtKind.BROKEN, reason, scope=EVERYTHING if probes is None else scope)
+        )
     return doubts
 
 
-def _judge_omissions(lab: Lab, *, has_finished: bool) -> None:
-    for requirement in omissions.list_requirements(lab.internal.omissions, lab.internal.claims):
-        lab.internal.add_requirement(requirement)
-    if has_finished:
-        # `--setting` implies the names of the twin's shape, whether they are needed or not.
-        names = [name for name in lab.internal.accepted_omissions if name not in shape.NAMES]
-        for note in omissions.describe_unused(names, lab.requirements):
-            lab.note(note)
-
-
-def _check_user_flags(
+def _list_unused_flags(
     lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool
 ) -> list[str]:
-    """Check the user's limits from `--within`, or else the default ones.
-
-    Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
-    """
-    lab.internal.services.add_final_notes()
-    doubts = []
-    if watching.target and has_finished and not lab.internal.services.watched.was_asked_for_target:
-        doubts.append(
+    """Return a reason for each flag (`--within`, `--target`) that had no effect in this drill."""
+    reasons = []
+    if watching.target and has_finished and not lab.services.watched.was_asked_for_target:
+        reasons.append(
             f"--target {watching.target} was not used: this drill does not choose a worker"
         )
-    for probe, kind, at_most in lab.probe_limits.user_limits:
-        if probe in lab.monitor.samples():
-            lab.internal.services.require_limit(probe, at_most, kind)
-        elif expects_samples:
-            doubts.append(f"--within {probe} was not checked: this drill has no probe pod")
-    checked = [
-        limit for limit in lab.probe_limits.user_limits if limit.probe in lab.monitor.samples()
-    ]
-    if lab.probe_limits.short_grace and not lab.internal.services.has_table:
-        for limit in checked:
-            production_timers.check_limit(lab, limit, lab.probe_limits.short_grace)
-    if lab.internal.has_verified and lab.internal.has_default_limits:
-        default_limits.require(lab)
-    return doubts
+    for probe, _, _ in lab.probe_limits.user_limits if expects_samples else ():
+        if probe not in lab.monitor.samples():
+            reasons.append(f"--within {probe} was not checked: this drill has no probe pod")
+    return reasons
+
+
+def _require_lookups(lab: Lab) -> None:
+    """Limit the outages of DNS, if nothing else shows that a drill's pods can resolve names."""
+    limited_probes = {requirement.subject for requirement in lab.requirements}
+    is_unlimited = DNS_PROBE in lab.monitor.samples().keys() - limited_probes
+    has_limits = lab.internal.has_verified and lab.has_default_limits
+    if has_limits and is_unlimited and lab.monitor.hello_address:
+        lab.probe_limits.require(DNS_PROBE, RequestLimit(DOWNTIME, DNS_OUTAGE_SECONDS))

@@ -79,8 +79,8 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
 
 
 def _is_expendable(lab: Lab, node: str) -> bool:
-    """Return whether a node's data may be lost: `kubedrill rehearse` itself installed its pods."""
-    return lab.internal.services.is_rehearsal and lab.cluster.node(node).role == "worker"
+    """Return whether a node's data may be lost: the run itself has installed its pods."""
+    return lab.services.is_data_expendable and lab.cluster.node(node).role == "worker"
 
 
 def _assume_no_loss(fault: str, refusal: user_data.Refusal | None) -> None:

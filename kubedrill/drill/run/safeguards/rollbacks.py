@@ -17,7 +17,7 @@ from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.data import node_files
 from kubedrill.drill.faults.control_plane.etcd import EtcdSnapshot, LoseQuorum
 from kubedrill.drill.faults.model import ClusterUndo, Fault, NotUndone, PutBack
-from kubedrill.drill.run.observer import InternalsView
+from kubedrill.drill.run.observer import RecordView
 from kubedrill.system import live_line
 from kubedrill.system.errors import KubedrillError
 
@@ -42,7 +42,7 @@ class _RestoringLab(Protocol):
     shared: bool
 
     @property
-    def internal(self) -> InternalsView: ...
+    def record(self) -> RecordView: ...
 
     def control_planes(self) -> list[Node]: ...
 
@@ -139,7 +139,7 @@ class Rollbacks:
             if not names:
                 continue
             title = f"{change} after the {source}, and now {outcome}"
-            earlier = self._lab.internal.facts.get(title)
+            earlier = self._lab.record.facts.get(title)
             self._lab.fact(title, ", ".join([earlier, *names] if earlier else names))
             if len(names) > _NAMED_AT_MOST:
                 names[_NAMED_AT_MOST:] = [f"and {len(names) - _NAMED_AT_MOST} more in the report"]

@@ -46,7 +46,7 @@ class ControllerProbes:
         """Wait until each API server has a watch with pings, so that a fault of any is noticed."""
         lab = self._lab
         required_probes = [READ_PROBE, PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE]
-        had_earlier_fault = bool(lab.internal.spans)
+        had_earlier_fault = bool(lab.record.spans)
         if had_earlier_fault:
             # The watches without pings may be deaf permanently.
             required_probes = [PINGING_WATCH_PROBE]
@@ -102,8 +102,8 @@ class ControllerProbes:
         measured = f"NotReady at some time: {', '.join(unsteady_workers) or 'none'}"
         requirement = Requirement("no worker becomes NotReady", measured, not unsteady_workers)
         # A slow API delays heartbeats.
-        after_faults = [(start, self._lab.now()) for start, _ in self._lab.internal.windows()]
-        self._lab.internal.add_requirement(requirement, after_faults)
+        after_faults = [(start, self._lab.now()) for start, _ in self._lab.record.windows()]
+        self._lab.record.add_requirement(requirement, after_faults)
 
     def explain(self, cause: str) -> None:
         """Note why pods saw another outage than clients outside.
@@ -112,7 +112,7 @@ class ControllerProbes:
         """
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
-        self._lab.internal.background.append(explanation)
+        self._lab.record.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN_WATCH_PROBE)
         outages = watch_without_pings.windows
         if not outages:

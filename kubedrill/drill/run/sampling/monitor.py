@@ -11,7 +11,6 @@ from kubedrill.cluster.nodes import speed
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.cluster import Cluster
 from kubedrill.drill.judge import outages
-from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.recoveries import SUCCESSES_NEEDED, has_clear_ending
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.judge.writes import WritesCheck
@@ -23,6 +22,7 @@ from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.probes.read import ApiPing, ApiRead
 from kubedrill.drill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.drill.probes.watch import Watch
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.drill.results.linearizability import Judgement
 from kubedrill.drill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
 from kubedrill.drill.results.run_files import write_samples
@@ -87,6 +87,7 @@ class Monitor:
         dense: whether `hello` is sampled at the drill's full rate even on a busy host. Its requests
             are cheap.
         sample_filters: for a probe of the pod, returns those of its samples that count.
+        on_pod_node: called with the node on which the probe pod is about to start.
         pod_tuning: tuning options for the probe pod.
         pod_node: the node of the probe pod; '' if there is no such pod.
         standby_node: the node of a second probe pod, whose samples fill the first one's gaps; ''
@@ -127,6 +128,8 @@ class Monitor:
         self.hello_address = ""
         self.own_services: list[UserService] = []
         self.sample_filters: dict[str, Callable[[Sequence[Sample]], list[Sample]]] = {}
+        self.on_pod_node: Callable[[str], None] = lambda _: None
+        self._added_probes: list[ProbeInfo] = []
         self.api_servers: list[str] = []
         self.dense = False
         self._dense_interval = self._interval
@@ -175,7 +178,8 @@ class Monitor:
             replace(sampler.probe_info, ended=self._ended_at.get(name))
             for name, sampler in self._samplers.items()
         ]
-        return local_probes + [probe.probe_info for probe in self._list_pod_probes()]
+        pod_probes = [probe.probe_info for probe in self._list_pod_probes()]
+        return [*local_probes, *pod_probes, *self._added_probes]
 
     def find_probe(self, name: str) -> ProbeInfo:
         return next(probe for probe in self.list_probes() if probe.name == name)
@@ -195,6 +199,8 @@ class Monitor:
         Raises:
             Inconclusive: a probe never answers.
         """
+        if inside:
+            self.on_pod_node(inside)
         self.pod_node = inside
         api_access = self._instruments.access(self._cluster.admin_conf())
         self.waits = self._instruments.wait_log(self._list_containers(), self._now)
@@ -399,6 +405,18 @@ class Monitor:
             reasons = [f"the probe of {name} broke: {error}" for error in recording.broken]
             self._doubts += self._assign_doubts(reasons, [name])
 
+    def add_samples(self, probe: ProbeInfo, samples: Sequence[Sample]) -> None:
+        """Keep the samples of another source, such as a user's client, once sampling has ended."""
+        in_time = tuple(sample for sample in samples if sample.start < self._end)
+        self._added_probes.append(probe)
+        self._recordings[probe.name] = Recording(in_time, 0.0, ())
+        write_samples(in_time, self._directory, probe.name)
+
+    def find_sampled_window(self) -> tuple[float, float]:
+        """Return when the probes began to send, and when they stopped."""
+        starts = [sample.start for name in self._samplers for sample in self.samples()[name]]
+        return min(starts, default=self._end), self._end
+
     def _assign_doubts(self, reasons: list[str], probes: Sequence[str]) -> list[str]:
         """Note that some doubts concern only some probes, and return the doubts."""
         self.doubted_probes |= dict.fromkeys(reasons, frozenset(probes))
@@ -499,6 +517,7 @@ class Monitor:
             working: the probes that must succeed there first. A node that has just booted may not
                 route to Services yet.
         """
+        self.on_pod_node(node)
         old_pod = self._pod
         new_pod = SECOND_POD if old_pod == POD else POD
         created_at = self._now()

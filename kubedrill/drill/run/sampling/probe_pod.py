@@ -33,7 +33,7 @@ def _note_pause(lab: Lab, pod_probes: list[str]) -> None:
     lab.note(note)
     is_judged = any(requirement.rule.get("lane") in pod_probes for requirement in lab.requirements)
     if not is_judged and not lab.monitor.own_services:
-        lab.internal.background.append(note)
+        lab.record.background.append(note)
 
 
 def _has_sampled_to_the_end(lab: Lab, probe: str) -> bool:

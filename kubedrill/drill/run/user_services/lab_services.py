@@ -13,13 +13,14 @@ from kubedrill.drill.faults.model import Target
 from kubedrill.drill.judge.dns_outages import DNS_PROBE
 from kubedrill.drill.judge.limits import DOWNTIME, MIN_REQUESTS, RECOVERY_TIME, RequestLimit
 from kubedrill.drill.judge.outages import count_failed, is_within
+from kubedrill.drill.judge.services.events import DrillCrash
+from kubedrill.drill.judge.services.record import OtherLimit, ServicesRecord
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes import own_service
 from kubedrill.drill.probes.own_service import UserService
-from kubedrill.drill.results.run import ProbeFigures, Requirement, Sample
+from kubedrill.drill.results.run import OF_APPLICATION, ProbeFigures, Requirement, Sample
 from kubedrill.drill.run.observer import Observer
 from kubedrill.drill.run.probe_limits import HELLO_PROBES, ProbeLimits
-from kubedrill.drill.run.recording.periods import CrashPeriod
 from kubedrill.drill.run.recording.recorder import ServiceSelector
 from kubedrill.drill.run.sampling.monitor import Monitor
 from kubedrill.drill.run.user_services.diagnosis import Diagnoser, Diagnosis
@@ -51,8 +52,6 @@ class _MeasuringLab(Observer, Protocol):
 
     def note(self, text: str) -> None: ...
 
-    def omit(self, text: str, name: str) -> None: ...
-
     def say(self, text: str) -> None: ...
 
 
@@ -63,12 +62,10 @@ class Services:
         watched: tracks the pods behind the Services.
         crashes: the faults so far that were not planned.
         must_be_hit: whether the run has meant to disturb pods without `choose_target_node`.
-        untested_reasons: by probe, why the run could not test its limit.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
-        has_table: whether the report has a table that shows which Services were spared. Notes and
-            warnings about that are then left out.
-        is_rehearsal: whether this is `kubedrill rehearse`, which has itself installed the
-            application on the workers. Their data may then be deleted.
+        declared: what an extension has told of the Services. `service_record.py` adds the rest.
+        has_events: whether the extension describes what happens to them itself, event by event.
+        is_data_expendable: whether the data on workers may be deleted: the run has put it there.
     """
 
     def __init__(self, lab: _MeasuringLab, name_context: Callable[[], str]) -> None:
@@ -76,12 +73,29 @@ class Services:
         self._name_context = name_context
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = WatchedServices()
-        self.crashes: list[CrashPeriod] = []
+        self.crashes: list[DrillCrash] = []
         self.must_be_hit = False
-        self.untested_reasons: dict[str, str] = {}
         self.target = ""
-        self.has_table = False
-        self.is_rehearsal = False
+        self.declared = ServicesRecord()
+        self.has_events = False
+        self.is_data_expendable = False
+
+    def declare(self, record: ServicesRecord) -> None:
+        self.declared = record
+
+    def leave_events_to_caller(self) -> None:
+        self.has_events = True
+
+    def allow_loss_of_data(self) -> None:
+        self.is_data_expendable = True
+
+    def expect_hits(self) -> None:
+        self.must_be_hit = True
+
+    def add_other_limit(self, probe: str, limit: RequestLimit) -> None:
+        """Tell of a limit of the user's that the drill requires itself."""
+        other_limits = (*self.declared.other_limits, OtherLimit(probe, limit))
+        self.declared = replace(self.declared, other_limits=other_limits)
 
     def choose_target_node(self, nodes: Sequence[str]) -> Target | None:
         """Choose the node for a fault: the one with pods of the most watched Services.
@@ -151,7 +165,7 @@ class Services:
         began_at = lab.now()
         try:
             with live_line.waiting_for("your Services to have all their pods again"):
-                lab.internal.expect_quietly(
+                lab.poll(
                     lambda: self.watched.check_pods_returned(lab.api),
                     lambda result: result,
                     within=_PODS_TIMEOUT,
@@ -160,21 +174,19 @@ class Services:
             _, incomplete_services = self.watched.check_pods_returned(lab.api)
             subject = incomplete_services or "a Service"
             problem = f"{subject} had fewer ready pods at the end than before"
-            if self.has_table:
-                lab.note(problem)
-            else:
-                missed = Requirement("your Services get all their pods back", problem, False)
-                probes = {service.probe_name for service in lab.monitor.own_services}
-                history = lab.monitor.recorder.read()
-                pods = [pod.name for pod in history.pods if not probes.isdisjoint(pod.probes)]
-                lab.internal.add_requirement(missed, [(began_at, lab.now())], workloads=pods)
+            text = "your Services get all their pods back"
+            missed = Requirement(text, problem, False, dict(OF_APPLICATION))
+            probes = {service.probe_name for service in lab.monitor.own_services}
+            history = lab.monitor.recorder.read()
+            pods = [pod.name for pod in history.pods if not probes.isdisjoint(pod.probes)]
+            lab.record.add_requirement(missed, [(began_at, lab.now())], workloads=pods)
             return
         # If requests go on failing, the figures say so.
         with (
             contextlib.suppress(TimedOut),
             live_line.waiting_for("requests to your Services to succeed again"),
         ):
-            lab.internal.expect_quietly(
+            lab.poll(
                 lab.monitor.list_failing_own_probes,
                 lambda failing: (not failing, ""),
                 within=_REQUESTS_TIMEOUT,
@@ -185,7 +197,7 @@ class Services:
 
         Whoever switches such a node off loses that pod.
         """
-        if self.has_table or not drained_nodes:
+        if self.has_events or not drained_nodes:
             return
         for service, pod in self.watched.list_pods_on(self._lab.api, drained_nodes):
             problem = (
@@ -194,10 +206,10 @@ class Services:
                 "so switching that node off would end it"
             )
             text = f"the drain leaves no pod of {service} on its node"
-            self._lab.internal.add_requirement(Requirement(text, problem, False, proven=True))
+            self._lab.record.add_requirement(Requirement(text, problem, False, proven=True))
 
     def add_final_notes(self) -> None:
-        """Add the final notes: spared Services, and why a probe never got a good response.
+        """Add the final notes, such as why a probe never got a good response.
 
         A Service that never had a ready pod also fails the run.
         """
@@ -206,7 +218,6 @@ class Services:
         self._warn_of_crowding()
         has_sampled = bool(monitor.names())
         if has_sampled:
-            self._note_spared_services()
             self._note_failed_lookups()
         for probe, samples in monitor.samples().items():
             # Diagnose only probes that have enough samples, and no success among them.
@@ -218,7 +229,9 @@ class Services:
             diagnosis = self._diagnose(probe, samples[-1])  # this adds the note
             if diagnosis.is_down:
                 text = f"{monitor.find_probe(probe).title}: a pod is ready"
-                self._lab.internal.add_requirement(Requirement(text, measured="never", ok=False))
+                self._lab.record.add_requirement(
+                    Requirement(text, "never", False, dict(OF_APPLICATION))
+                )
 
     def _note_failed_lookups(self) -> None:
         """Note that DNS may be the cause, if it has failed as well as a watched Service."""
@@ -230,26 +243,11 @@ class Services:
             service.inside and count_failed(samples.get(service.probe_name, ()))
             for service in monitor.own_services
         )
-        if failed_count and has_service_failed and not self.has_table:
+        if failed_count and has_service_failed:
             self._lab.note(
                 f"{failed_count} of {len(lookups)} DNS lookups failed, too; your Services are "
                 "called by name, so their figures include that"
             )
-
-    def _note_spared_services(self) -> None:
-        """Name each Service whose pods no fault is known to have hit.
-
-        If the run has aimed at pods, it has not tested that Service.
-        """
-        has_aimed = self.must_be_hit or self.watched.was_asked_for_target
-        spared = self.watched.describe_spared(
-            only_unknown=self.has_table, disturbed=self.list_disturbed_probes()
-        )
-        for service, text in spared:
-            if has_aimed and not self.has_table:
-                self._lab.omit(text, f"spared:{service}")
-            else:
-                self._lab.note(text)
 
     def list_disturbed_probes(self) -> set[str]:
         """Return the probes of whose Services a ready pod was seen to stop, whatever the cause."""
@@ -268,17 +266,17 @@ class Services:
         Args:
             kind: what is limited, such as RECOVERY_TIME; '' for the longest outage.
         """
-        self.excuse_if_never_reached(probe)
         if kind == RECOVERY_TIME:
             self._lab.probe_limits.require_recovery(probe, at_most)
         else:
             self._lab.probe_limits.require(probe, RequestLimit(kind or DOWNTIME, at_most))
 
-    def excuse_if_never_reached(self, probe: str) -> None:
-        """Make the limits of a probe undecided if it never got through to a Service that is up."""
+    def explain_untested(self, probe: str) -> str:
+        """Return a reason if a probe never got through to a Service that is up; otherwise ''."""
         diagnosis = self._diagnoses.get(probe)
         if diagnosis and not diagnosis.is_down and not self._has_ever_succeeded(probe):
-            self.untested_reasons[probe] = "the probe never got a good response"
+            return "the probe never got a good response"
+        return ""
 
     def _has_ever_succeeded(self, probe: str) -> bool:
         return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
@@ -302,7 +300,7 @@ class Services:
 
     def warn_if_all_pods_hit(self, targets: Sequence[str]) -> None:
         """Warn of each watched Service whose pods are all on the nodes of the next fault."""
-        if self.has_table or not targets:
+        if self.has_events or not targets:
             return
         for service, nodes in self.watched.locate_pods(self._lab.api).items():
             if nodes and set(nodes) <= set(targets):
@@ -315,7 +313,7 @@ class Services:
 
         Kubernetes does not spread them again by itself.
         """
-        if self.has_table or not self.watched.has_drained:
+        if self.has_events or not self.watched.has_drained:
             return
         for service, nodes in self.watched.locate_pods(self._lab.api).items():
             if len(nodes) > 1 and len(set(nodes)) == 1:
@@ -335,7 +333,7 @@ class Services:
         services = [service for service in self._lab.monitor.own_services if service.inside]
         find_silent = partial(self._find_silent_probes, services)
         try:
-            silent_probes = self._lab.internal.expect_quietly(
+            silent_probes = self._lab.poll(
                 find_silent, _have_enough_samples, within=_FIRST_REQUESTS_TIMEOUT
             )
         except TimedOut:

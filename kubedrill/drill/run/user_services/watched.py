@@ -196,34 +196,18 @@ class WatchedServices:
         """Return whether a fault is known to have hit a pod of a probe's Service."""
         return probe in self._services and self._services[probe].is_hit
 
-    def describe_spared(
-        self, *, only_unknown: bool = False, disturbed: Collection[str] = ()
-    ) -> list[tuple[str, str]]:
-        """Return each Service whose pods no fault is known to have hit, with a sentence.
-
-        Args:
-            only_unknown: describe only the Services for which it is unknown whether they were hit.
-            disturbed: probes to skip, because a pod of their Service was seen to stop, even if that
-                was before any fault.
-        """
-        sentences = []
-        for probe, service in self._services.items():
-            if probe in disturbed:
-                continue
-            name = service.name
+    def explain_unknown_hits(self) -> dict[str, str]:
+        """Return by Service why nobody knows whether a fault has hit its pods."""
+        reasons = {}
+        for service in self._services.values():
             seems_spared = bool(service.initial_pods) and not service.is_hit
-            were_pods_never_listed = service.initial_pods is None
             is_unconfirmed = seems_spared and not service.were_pods_rechecked
-            if were_pods_never_listed or is_unconfirmed:
+            if service.initial_pods is None or is_unconfirmed:
                 lacks_selector = service.service_object and not service.selector
-                reason = "it has no selector" if lacks_selector else "cannot list pods"
-                sentences.append(
-                    (name, f"it is unknown whether a pod of {name} was hit ({reason})")
+                reasons[service.name] = (
+                    "it has no selector" if lacks_selector else "cannot list pods"
                 )
-            elif seems_spared and not only_unknown:
-                text = f"no pod of {name} was hit (none was stopped, evicted or cut off)"
-                sentences.append((name, text))
-        return list(dict.fromkeys(sentences))
+        return reasons
 
 
 def should_have_left(pod: Object) -> bool:

@@ -4,12 +4,12 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.firewall import blocked
 from kubedrill.cluster.firewall.blocked import BlockedConnection
 from kubedrill.cluster.firewall.blocked_targets import format_target
 from kubedrill.cluster.firewall.rules import DOCKER_RESOLVER, Purpose
 from kubedrill.cluster.nodes.base import Node
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.production.runbook.preparation import HOME
 
 # How messages name the jump host.
@@ -66,7 +66,7 @@ def _may_be_from_runbook(attempt: BlockedConnection, log: str, node_address: str
     return attempt.protocol == "tcp" and is_from_node and owners != {_NODES_OWN}
 
 
-def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[RunOmission]:
+def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[Doubt]:
     """Return one omission for each target of the runbook. A source is a node, or JUMP_HOST."""
     connections = []
     for target in sorted(set().union(*targets_by_source.values())):
@@ -74,7 +74,7 @@ def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[R
         nodes = [source for source in sources if source != JUMP_HOST]
         place = f" on {', '.join(nodes)}" if nodes else ""
         text = f"the firewall kept the runbook{place} from {target}"
-        connections.append(RunOmission("connection", target, text))
+        connections.append(Doubt("connection", text, target))
     return connections
 
 

@@ -100,7 +100,7 @@ class HopelessDrains:
         """Fail a runbook that went on only because a drain without a timeout was ended."""
         if self._endless_problem:
             flaw = Flaw(f"kubectl drain has no --timeout, and {self._endless_problem}", _CURE)
-            self._lab.internal.add_requirement(flaws.require_none("each drain ends", [flaw], ""))
+            self._lab.record.add_requirement(flaws.require_none("each drain ends", [flaw], ""))
 
 
 def _has_operator(item: Object) -> bool:

@@ -73,8 +73,8 @@ class RunbookInterruption:
         self._first = self._take_steps()
         if is_cut:
             self._cut_at = lab.now()
-            lab.internal.cuts = CutRecord(after=self._find_cut().describe())
-            lab.change(printable(f"killed the runbook after {lab.internal.cuts.after}"))
+            lab.record.set_cuts(CutRecord(after=self._find_cut().describe()))
+            lab.change(printable(f"killed the runbook after {lab.record.cuts.after}"))
             self._read_settings()
         return is_cut
 
@@ -96,7 +96,7 @@ class RunbookInterruption:
             return [] if self._is_left_stopped else awaited
 
         with contextlib.suppress(TimedOut), live_line.waiting_for("the API, for the second run"):
-            lab.internal.expect_quietly(
+            lab.poll(
                 list_awaited,
                 lambda awaited: (not awaited, "; ".join(awaited)),
                 within=_REST_TIMEOUT,
@@ -107,14 +107,14 @@ class RunbookInterruption:
         self._second = self._take_steps()
         cut = self._find_cut()
         skipped = pending.list_skipped(self._first, self._second, cut.node)
-        self._lab.internal.cuts = CutRecord(cut.describe(), cut.node, tuple(skipped))
+        self._lab.record.set_cuts(CutRecord(cut.describe(), cut.node, tuple(skipped)))
 
     def explain_stop(self, stop: FailedStep) -> StopCause | None:
         """Return the cause if the second run broke off at what the first has left."""
         failed = self._find_failed_step()
         if failed is None:
             return None
-        record = self._lab.internal.cuts
+        record = self._lab.record.cuts
         if record.skipped and _BLOCKED_DRAIN.search(stop.error) and self._is_cordoned(record.node):
             problem = f"the second run had left {record.node} cordoned, so the pods had no place"
             return StopCause(StopSide.PRODUCTION, problem, _OWN_THE_CORDON)
@@ -153,11 +153,11 @@ class RunbookInterruption:
         )
         forgotten = pending.list_forgotten(runs)
         requirement = flaws.require_none(_NOTHING_IS_FORGOTTEN, forgotten, "it does")
-        self._lab.internal.add_requirement(requirement)
+        self._lab.record.add_requirement(requirement)
 
     def _learn_cuts(self) -> None:
         cuts = steps.list_cuts(self._first, is_playbook=self._runbook.is_playbook)
-        self._lab.internal.cuts = CutRecord(possible=tuple(map(str, cuts)))
+        self._lab.record.set_cuts(CutRecord(possible=tuple(map(str, cuts))))
         if not cuts:
             self._add_undecided(
                 "no task has reported a change, so there is no cut", "name one: --interrupt TASK"
@@ -165,7 +165,7 @@ class RunbookInterruption:
 
     def _add_undecided(self, problem: str, cure: str) -> None:
         obstacle = Flaw(printable(problem), cure)
-        self._lab.internal.add_requirement(flaws.leave_undecided("the runbook is cut", obstacle))
+        self._lab.record.add_requirement(flaws.leave_undecided("the runbook is cut", obstacle))
 
     def _find_cut(self) -> Cut:
         """Return the cut that has happened, with its node even if the user has named none."""

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.nodes import node_clock
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.cluster.operate.health import logs
 from kubedrill.drill.judge.findings.flaws import Flaw
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.run.lab import Lab
 from kubedrill.production.runbook import evidence, manifests, preparation
 from kubedrill.production.runbook.checks import blocked
@@ -83,10 +83,10 @@ class NodeRecords:
 
     def add_to_run(self, *, is_upgrade: bool) -> None:
         """Add what was blocked, which manifests have changed, and what could not be read."""
-        self._lab.internal.omissions += blocked.list_connections(self._blocked)
+        self._lab.record.add_omissions(blocked.list_connections(self._blocked))
         self._note_node_traffic()
         self._note_changed_manifests(is_upgrade)
-        self._lab.internal.omissions += self._list_unread_records()
+        self._lab.record.add_omissions(self._list_unread_records())
 
     def _read_manifests(self) -> dict[str, Manifests]:
         return self.read_each(self._servers, "manifests", manifests.read)
@@ -109,13 +109,13 @@ class NodeRecords:
                     self._unread.add((node.name, records))
         return results
 
-    def _list_unread_records(self) -> list[RunOmission]:
+    def _list_unread_records(self) -> list[Doubt]:
         prefix = f"{self._lab.cluster.spec.name}-"
         return [
-            RunOmission(
+            Doubt(
                 "record",
-                f"unread:{node.removeprefix(prefix)}",
                 f"the {records} of {node} could not be read",
+                f"unread:{node.removeprefix(prefix)}",
             )
             for node, records in sorted(self._unread)
         ]
@@ -138,7 +138,7 @@ class NodeRecords:
         for line in manifests.describe_changes(self._manifests_before, after, expected):
             self._lab.note(printable(line))
             if is_upgrade:  # each new kubeadm writes dozens of fields differently
-                self._lab.internal.background.append(printable(line))
+                self._lab.record.move_to_background(printable(line))
 
 
 def list_jobs(node: Node) -> list[str]:

@@ -8,13 +8,13 @@ import contextlib
 import shlex
 from dataclasses import replace
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.firewall import service
 from kubedrill.cluster.firewall.rules import Purpose
 from kubedrill.cluster.nodes.base import Node
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
 from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.run.lab import Lab
 from kubedrill.production.runbook import loading, manifests, work
 from kubedrill.production.runbook.checks import wholeness
@@ -74,7 +74,7 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
     step.run()
     has_ended_well = not step.has_broken_off
     step.await_background_jobs()
-    lab.internal.tasks = []
+    lab.record.set_tasks(())
     if has_ended_well and step.has_broken_off:
         cure = "let it wait for its jobs, and install a program that must keep running as a service"
         problem: Flaw | None = Flaw(step.problem, cure)
@@ -91,7 +91,7 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
         reason = f"the preparation {name} failed, so the runbook did not run: {problem.problem}"
         obstacle = Flaw(reason, problem.cure)
         missed = flaws.leave_undecided("the preparation succeeds", obstacle, ends_drill=True)
-        lab.internal.add_requirement(
+        lab.record.add_requirement(
             replace(missed, found={**missed.found, flaws.SIDE: "preparation"})
         )
         raise Inconclusive(reason)
@@ -128,12 +128,12 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
     """Record the blocked connections that the user has accepted, and describe the others."""
     targets = step.records.list_blocked_targets()
     accepted = [
-        RunOmission("connection", target, f"the firewall kept the preparation from {target}")
+        Doubt("connection", f"the firewall kept the preparation from {target}", target)
         for target in targets
-        if target in lab.internal.accepted_omissions
+        if target in lab.record.accepted_omissions
     ]
-    lab.internal.omissions += accepted
-    others = [target for target in targets if target not in lab.internal.accepted_omissions]
+    lab.record.add_omissions(accepted)
+    others = [target for target in targets if target not in lab.record.accepted_omissions]
     if not others:
         return None
     return Flaw(
@@ -161,9 +161,7 @@ def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
 
     try:
         with live_line.waiting_for("the cluster to be healthy after the preparation"):
-            lab.internal.expect_quietly(
-                check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2
-            )
+            lab.poll(check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2)
     except TimedOut as error:
         state = "; ".join(error.evidence)
         problem = f"the cluster was not healthy {_HEALTH_TIMEOUT} s later; {state}"

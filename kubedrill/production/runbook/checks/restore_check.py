@@ -227,16 +227,14 @@ class RestoreCheck:
 
         try:
             with live_line.waiting_for(what):
-                return self._lab.internal.expect_quietly(
-                    examine, is_decided, within=seconds, what=what, every=2
-                )
+                return self._lab.poll(examine, is_decided, within=seconds, what=what, every=2)
         except TimedOut:
             if last_miss is None:  # every poll has raised an error
                 raise
             return last_miss
 
     def _add_met(self, text: str, seen: str) -> None:
-        self._lab.internal.add_requirement(flaws.require_none(text, [], seen))
+        self._lab.record.add_requirement(flaws.require_none(text, [], seen))
 
     def _add_missed(self, miss: _Miss, waited_since: float) -> None:
         """Add a missed requirement. A busy host can excuse it unless it is certain."""
@@ -245,7 +243,7 @@ class RestoreCheck:
             self._add_undecided(miss, hindrance)
             return
         requirement = replace(self._build_requirement(miss), proven=miss.is_certain)
-        self._lab.internal.add_requirement(requirement, [(waited_since, self._lab.now())])
+        self._lab.record.add_requirement(requirement, [(waited_since, self._lab.now())])
 
     def _add_undecided(
         self, miss: _Miss, excuse: str = "", next_step: str = diagnosis.SUPPLY_THE_LACK
@@ -255,7 +253,7 @@ class RestoreCheck:
         if not self._session.has_broken_off:  # a stop has its own next step
             found = {**requirement.found, flaws.NEXT_STEP: next_step}
             requirement = replace(requirement, found=found)
-        self._lab.internal.add_requirement(rules.mark_undecided(requirement, excuse))
+        self._lab.record.add_requirement(rules.mark_undecided(requirement, excuse))
 
     def _build_requirement(self, miss: _Miss) -> Requirement:
         """Return a missed requirement, which also says if the data are back."""

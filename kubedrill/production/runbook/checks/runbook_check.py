@@ -16,7 +16,7 @@ from kubedrill.cluster.kube.namespaces import PROBE_APP_NAME
 from kubedrill.cluster.kube.snapshots import EventSnapshot
 from kubedrill.drill.judge import outages, quorum
 from kubedrill.drill.judge import requirements as rules
-from kubedrill.drill.judge.dns_outages import DNS_PROBE
+from kubedrill.drill.judge.dns_outages import DNS_OUTAGE_SECONDS, DNS_PROBE
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.findings.flaws import Flaw
 from kubedrill.drill.judge.limits import DOWNTIME
@@ -26,7 +26,6 @@ from kubedrill.drill.results.run import Requirement, Window
 from kubedrill.drill.run.checks import recovery
 from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.probe_limits import POD_SERVICE_PROBE
-from kubedrill.drill.run.user_services.default_limits import DNS_OUTAGE_SECONDS
 from kubedrill.production.runbook import evidence, work
 from kubedrill.production.runbook.checks import prepare_step, wholeness
 from kubedrill.production.runbook.checks.runbook_session import RunbookSession
@@ -128,7 +127,7 @@ class RunbookCheck:
         began = lab.now()
         try:
             with live_line.waiting_for("the cluster to be healthy"):
-                lab.internal.expect_quietly(
+                lab.poll(
                     self._check_health,
                     lambda result: (True, "") if self._lost_for_good else result,
                     within=_HEALTH_TIMEOUT,
@@ -152,7 +151,7 @@ class RunbookCheck:
             problem = f"the runbook {Work.RESTORE.value}, which this drill cannot judge"
             obstacle = flaws.Flaw(problem, Work.RESTORE.advice)
             unfit = flaws.leave_undecided("the drill fits the runbook", obstacle, ends_drill=True)
-            self._lab.internal.add_requirement(unfit)
+            self._lab.record.add_requirement(unfit)
             raise Inconclusive(f"{problem}; {Work.RESTORE.advice}")
         session.flag_unchecked_work(unchecked)
         if self._upgrade:
@@ -180,7 +179,7 @@ class RunbookCheck:
             self._require_whole([flaw.problem for flaw in found])
             return
         requirement = replace(flaws.require_none(_IS_WHOLE, found, ""), proven=not waited)
-        self._lab.internal.add_requirement(requirement, [waited] if waited else ())
+        self._lab.record.add_requirement(requirement, [waited] if waited else ())
 
     def _judge_healthy_cluster(self) -> None:
         """Look for damage that a health check does not show, and wait for the last samples."""
@@ -202,7 +201,7 @@ class RunbookCheck:
         if len(etcd.etcd_nodes(lab.cluster.nodes)) >= _FEWEST_MEMBERS:
             history = lab.monitor.recorder.read()
             self._harm_windows += [(loss.start, loss.start) for loss in quorum.list_losses(history)]
-            lab.internal.add_requirement(quorum.require_kept(history))
+            lab.record.add_requirement(quorum.require_kept(history))
         # If the writes cannot be read back, the run is already inconclusive or has failed.
         with contextlib.suppress(KubedrillError):
             lab.require_writes()
@@ -232,7 +231,7 @@ class RunbookCheck:
             if probe not in lab.monitor.samples() or not is_limited:
                 continue
             at_most = limits.pop_user_limit(probe, DOWNTIME, seconds.get(probe, 0))
-            lab.internal.services.require_limit(probe, at_most)
+            lab.services.require_limit(probe, at_most)
             self._excuse_loss_by_kubeadm(probe)
             if lab.requirements[-1].state == "not met":
                 self._record_long_outages(probe, at_most)
@@ -253,7 +252,7 @@ class RunbookCheck:
         failures = outages.select_failed(monitor.samples()[probe])
         excuse = add_ons.explain_failures(failures, senders)
         if excuse:
-            lab.internal.leave_newest_limit_untested(excuse)
+            lab.record.leave_newest_limit_untested(excuse)
 
     def _record_long_outages(self, probe: str, at_most: float) -> None:
         """Record each outage of a probe that was longer than `at_most` seconds as a harm."""
@@ -290,8 +289,8 @@ class RunbookCheck:
         session = self._session
         if session.has_broken_off or self._disturbed_nodes.isdisjoint(self._pod_nodes):
             return
-        lab.internal.services.must_be_hit = True
-        if POD_SERVICE_PROBE not in lab.internal.services.list_disturbed_probes():
+        lab.services.expect_hits()
+        if POD_SERVICE_PROBE not in lab.services.list_disturbed_probes():
             nodes = ", ".join(sorted(self._disturbed_nodes))
             text = f"the drill's Service had no pod on {nodes}, which the runbook took out of use"
             lab.omit(text, f"spared:{lab.namespace}/hello")
@@ -405,7 +404,7 @@ class RunbookCheck:
             # A stop has its own next step.
             found = {} if self._session.has_broken_off else {flaws.NEXT_STEP: SUPPLY_THE_LACK}
             whole = rules.mark_undecided(replace(whole, proven=False, found=found), hindrance)
-        self._lab.internal.add_requirement(whole, [waited] if waited else ())
+        self._lab.record.add_requirement(whole, [waited] if waited else ())
 
     def _record_histories(self) -> None:
         self._session.record_histories()

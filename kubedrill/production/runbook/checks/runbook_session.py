@@ -4,6 +4,7 @@ import contextlib
 import math
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 
 from kubedrill.cluster.config import reach
 from kubedrill.drill.judge.findings import flaws
@@ -222,7 +223,7 @@ class RunbookSession:
         for note in loaded.notes:
             lab.note(printable(note))
         for omission in loaded.omissions:
-            lab.omit(printable(omission.text), omission.name, omission.kind)
+            lab.add_omission(replace(omission, text=printable(omission.text)))
 
     def create_preparation(self) -> RunbookSession | None:
         """Return a session for `--prepare` that has begun with this one; None without that flag."""
@@ -300,9 +301,9 @@ class RunbookSession:
         self._missing_commands = self.jump_host.read("missing").splitlines()
         self._work = self.jump_host.list_work()
         self._has_package_tasks = bool(self.jump_host.read("package-tasks"))
-        self._lab.internal.tasks = [
-            task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK
-        ]
+        self._lab.record.set_tasks(
+            [task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK]
+        )
         self.records.read_blocked(has_jump_host=not self._is_ended)
 
     def await_background_jobs(self) -> None:
@@ -322,7 +323,7 @@ class RunbookSession:
             contextlib.suppress(TimedOut),
             live_line.waiting_for(f"{self._subject}'s background jobs to end"),
         ):
-            self._lab.internal.expect_quietly(
+            self._lab.poll(
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
             )
         self.ended_at = self._lab.now()
@@ -358,7 +359,7 @@ class RunbookSession:
     def describe_block(self) -> str:
         """Say from what the firewall has kept the runbook; '' if the user has accepted all that."""
         unaccepted = sorted(
-            {*self.records.list_blocked_targets()} - {*self._lab.internal.accepted_omissions}
+            {*self.records.list_blocked_targets()} - {*self._lab.record.accepted_omissions}
         )
         return f"the firewall kept it from {join_first(unaccepted)}" if unaccepted else ""
 
@@ -378,7 +379,7 @@ class RunbookSession:
         if not cause or cause.side is not StopSide.PRODUCTION:
             self._drains.require_none_endless()
         if cause:
-            self._lab.internal.add_requirement(diagnosis.build_requirement(self.problem, cause))
+            self._lab.record.add_requirement(diagnosis.build_requirement(self.problem, cause))
 
     def _build_context(self) -> StopContext:
         return StopContext(
@@ -386,7 +387,7 @@ class RunbookSession:
             self._files.contents,
             self.output,
             self.records.list_blocked_targets(),
-            list(self._lab.internal.accepted_omissions),
+            list(self._lab.record.accepted_omissions),
             has_inventory=bool(self._loaded and self._loaded.inventory.has_hosts_of_user),
         )
 
@@ -431,13 +432,12 @@ class RunbookSession:
         for node, history in self.records.histories.items():
             lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
             if history.reboots:
-                lab.internal.services.watched.mark_nodes_hit([node])
+                lab.services.watched.mark_nodes_hit([node])
             for name, (start, end) in history.list_outages():
                 has_ended = end < math.inf
-                lab.internal.spans.append(
+                lab.record.add_span(
                     FaultSpan(name, node, "", start, end if has_ended else None, (node,))
                 )
-        lab.internal.spans.sort(key=lambda span: span.injected)
         self.records.read_blocked(has_jump_host=not self._is_ended)
         if self._interruption:
             self._interruption.judge(has_broken_off=self.has_broken_off)
@@ -450,7 +450,7 @@ class RunbookSession:
             wanted: the text of the requirement.
             seen: what was observed instead.
         """
-        self._lab.internal.add_requirement(flaws.leave_undecided(wanted, Flaw(seen, next_step)))
+        self._lab.record.add_requirement(flaws.leave_undecided(wanted, Flaw(seen, next_step)))
 
     def flag_unchecked_work(self, unchecked: Sequence[Work]) -> None:
         """Keep the run from passing if the runbook did work that nobody has checked."""
@@ -493,7 +493,7 @@ class RunbookSession:
     def _is_about_sourcing(self, error: str) -> bool:
         """Return whether an error may name a sourced file, which is an omission of its own."""
         name = sourced_files.name_missing_file(error)
-        is_known = any(name in sentence for sentence in self._files.missing)
+        is_known = any(name in path for path in self._files.missing_paths)
         return bool(name) and (is_known or bool(self._files.unknown_sources))
 
     def _show_output_line(self, line: str) -> None:

@@ -59,9 +59,7 @@ def await_exit(
         return status
 
     with contextlib.suppress(TimedOut), live_line.waiting_for(what):
-        return lab.internal.expect_quietly(
-            follow, lambda status: status is not None, within=within, every=1
-        )
+        return lab.poll(follow, lambda status: status is not None, within=within, every=1)
     return None
 
 

@@ -12,10 +12,10 @@ from kubedrill.cluster.config import edits
 from kubedrill.cluster.config.edits import KUBELET, Edit
 from kubedrill.cluster.twin.components import comparison, live
 from kubedrill.cluster.twin.components.comparison import NodeState
-from kubedrill.cluster.twin.running import omissions
 from kubedrill.drill.judge.findings import lost_settings
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.requirements import mark_undecided
+from kubedrill.drill.run.twins import omissions
 
 if TYPE_CHECKING:
     from kubedrill.drill.run.lab import Lab
@@ -26,11 +26,9 @@ class SettingsCheck:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        lab.internal.claims.add(DrillClaim.UPGRADE)
+        lab.record.add_claim(DrillClaim.UPGRADE)
         # Whether the source would lose its edits is known only after the upgrade.
-        lab.internal.omissions = [
-            omission for omission in lab.internal.omissions if omission.kind != "edit"
-        ]
+        lab.record.withdraw_omissions("edit")
         self._states_before = self._read_nodes()
         # By a node's short name: its non-default settings before the upgrade.
         self._settings_before = {
@@ -71,10 +69,10 @@ class SettingsCheck:
         dropped = omissions.list_edits(self._find_dropped_in_source(states), spec)
         if excuse:
             dropped = [replace(omission, kind="untested") for omission in dropped]
-        self._lab.internal.omissions += dropped
+        self._lab.record.add_omissions(dropped)
         if excuse and kept.state == "not met":
             kept = mark_undecided(replace(kept, proven=False), excuse)
-        self._lab.internal.add_requirement(kept)
+        self._lab.record.add_requirement(kept)
         is_twin = bool(spec.imported.like)
         if is_twin and (descriptions or dropped):
             # This note explains how to declare that an edit survives.

@@ -56,7 +56,7 @@ class UpgradeCheck:
         if skews and block:  # the blocked step may have been the upgrade of that server
             session.add_undecided(text, f"{skews[0].problem}, but {block}", SUPPLY_THE_LACK)
         else:
-            lab.internal.add_requirement(flaws.require_none(text, skews, "none was"))
+            lab.record.add_requirement(flaws.require_none(text, skews, "none was"))
         if is_healthy and not session.has_broken_off:
             self._require_new_version(nodes)
             self._require_settings(nodes)
@@ -97,7 +97,7 @@ class UpgradeCheck:
             is_explained = outdated and cause and cause.side is StopSide.PRODUCTION
             mistakes = [Flaw(cause.problem, cause.cure)] if cause and is_explained else []
             all_flaws = [*not_restarted, *mistakes, *outdated]
-            self._lab.internal.add_requirement(
+            self._lab.record.add_requirement(
                 flaws.require_none(text, all_flaws, "all their programs do")
             )
 

@@ -72,9 +72,9 @@ class RemoteLab(Lab):
         spared_nodes = None
         if allows_node_faults:
             spared_nodes = explain_refusals(list_nodes(cluster.login.kubectl))
-        self.internal.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
+        self.fault_nodes = RemoteNodes.of(cluster, spared_nodes)
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
-        self._journal = SelfHealing(self._journal, self.internal.cluster_nodes)
+        self._journal = SelfHealing(self._journal, self.fault_nodes)
         # Use a longer timeout than for a local cluster: the API may be far away.
         self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10, is_shared=True)
 
@@ -92,7 +92,7 @@ class RemoteLab(Lab):
         workers = [node.name for node in super().workers()]
         return [
             node
-            for node in self.internal.cluster_nodes.nodes
+            for node in self.fault_nodes.nodes
             if isinstance(node, RemoteNode) and node.name in workers
         ]
 
@@ -175,9 +175,7 @@ class RemoteLab(Lab):
     def _note_surviving_pods(self, faults: list[Fault]) -> None:
         """Tell the user that their pods survive: here, "killing" a node only stops its kubelet."""
         for fault in faults:
-            if isinstance(fault, SilenceNode) and self.internal.services.watched.had_pod_on(
-                fault.subject
-            ):
+            if isinstance(fault, SilenceNode) and self.services.watched.had_pod_on(fault.subject):
                 text = (
                     f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
                 )

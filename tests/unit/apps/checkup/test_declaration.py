@@ -6,8 +6,8 @@ import pytest
 from shop_objects import DISK, SERVICE, deployment, findings, inventory, pods
 
 from kubedrill.apps.checkup.declaration import Problem, index_by_name, rule
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.checkup.rules import RULES
+from kubedrill.drill.results.disruption import Disruption
 
 DECLARED = {
     "name": "no-limits",

@@ -8,7 +8,7 @@ import pytest
 from shop_objects import ALL, BARE, SERVICE, budget, deployment, inventory, marked, node, pods
 
 from kubedrill.apps.checkup import prediction, rules
-from kubedrill.apps.checkup.findings import Disruption
+from kubedrill.drill.results.disruption import Disruption
 
 DRAIN, NODE_LOSS = Disruption.DRAIN, Disruption.NODE_LOSS
 SINGLE = [deployment(1), SERVICE, *pods("a")]

@@ -43,7 +43,7 @@ class ScriptedLab:
         self.evictions: list[dict[str, Any]] = []
         self.requirements: list[SimpleNamespace] = []
         self.facts: dict[str, str] = {}
-        self.internal = SimpleNamespace(services=SimpleNamespace(add=self._add_service))
+        self.services = SimpleNamespace(add=self._add_service)
 
     def prove(self) -> None:
         proof.proof("shop/cart", [FINDING]).body(self)

@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 from rehearsed import CART, DB, cell, event, judge, kind_of, requests
 
-from kubedrill.apps.rehearsal.evidence import EventFailure, PlayedEvent, RowKind
-from kubedrill.apps.rehearsal.judge import limits
 from kubedrill.apps.rehearsal.plan.given_limits import read_baseline
+from kubedrill.drill.judge.services import limits
+from kubedrill.drill.judge.services.events import EventFailure, PlayedEvent
+from kubedrill.drill.judge.services.record import RowKind
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.results.run import Cell
 from kubedrill.system.errors import InvalidSpec
@@ -24,7 +25,7 @@ BAD = Cell(
 @pytest.mark.parametrize(("end", "state"), [(200, "ok"), (250, "known"), (350, "failed")])
 def test_a_known_outage_passes_until_it_gets_much_longer(end: int, state: str) -> None:
     run = judge(requests(range(200, end)), event("drain"), baseline=[cell(OUTAGE, "drain")])
-    assert run.rehearsal.cells[0].state == state
+    assert run.table.cells[0].state == state
     assert run.verdict == ("failed" if state == "failed" else "passed")
 
 
@@ -95,12 +96,10 @@ def test_a_cell_that_is_undecided_even_by_the_wider_limit_is_not_known() -> None
 
 
 def test_a_check_that_failed_before_is_known() -> None:
-    before = judge(
-        requests(), event("drain", problem="blocked", verify_problem="lost")
-    ).rehearsal.cells
+    before = judge(requests(), event("drain", problem="blocked", verify_problem="lost")).table.cells
     drain = event("drain", problem="blocked", verify_problem="lost")
     known = judge(requests(), drain, baseline=before)
-    assert [judged.state for judged in known.rehearsal.cells] == ["ok", "known", "known"]
+    assert [judged.state for judged in known.table.cells] == ["ok", "known", "known"]
     assert known.verdict == "passed"
     rollout = event("rollout", verify_problem="lost")
     assert judge(requests(), rollout, baseline=before).verdict == "failed"
@@ -127,14 +126,14 @@ def test_requests_must_fail_in_the_same_way(
 
 def test_a_blocked_drain_does_not_excuse_pods_that_never_return() -> None:
     before = judge(
-        requests(), event("drain", problem="blocked", setback=EventFailure.BLOCKED)
-    ).rehearsal.cells
+        requests(), event("drain", problem="blocked", failure_kind=EventFailure.BLOCKED)
+    ).table.cells
     assert judge(requests(), event("drain", problem="gone"), baseline=before).verdict == "failed"
 
 
 def test_a_known_problem_does_not_pass_the_events_that_it_prevents() -> None:
     events = (event("drain", problem="gone"), PlayedEvent(kind_of("node-failure"), None))
-    run = judge(requests(), *events, baseline=judge(requests(), *events).rehearsal.cells)
+    run = judge(requests(), *events, baseline=judge(requests(), *events).table.cells)
     assert sentences.headline(run) == "INCONCLUSIVE: not all events were played: node-failure"
 
 

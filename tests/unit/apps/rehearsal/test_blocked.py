@@ -7,7 +7,6 @@ from rehearsed import CART, by_lane, event, evidence_of, judge, measured, reques
 from scripted_cluster import ScriptedCluster
 
 from kubedrill.apps.rehearsal.install import confinement
-from kubedrill.apps.rehearsal.judge import verdict
 from kubedrill.cluster.firewall.blocked_targets import BlockedTarget, describe
 from kubedrill.drill.judge.requirements import missed_expectation
 from kubedrill.drill.judge.verdict import Ending
@@ -30,9 +29,9 @@ def blocked(since: float) -> tuple[BlockedTarget, ...]:
 def test_only_an_earlier_block_explains_an_outage(since: float, expected: str) -> None:
     run = judge(OUTAGE, event("rollout"), blocked=blocked(since))
     assert run.verdict == expected
-    (cell,) = run.rehearsal.cells
+    (cell,) = run.table.cells
     assert ("firewall" in cell.doubt) == (expected == "inconclusive")
-    assert run.rehearsal.blocked == (("db.example:5432",) if cell.doubt else ())
+    assert run.table.blocked == (("db.example:5432",) if cell.doubt else ())
     assert any(item.state == "not met" for item in run.requirements) == (expected == "failed")
 
 
@@ -41,9 +40,9 @@ def test_an_application_that_meets_its_limits_passes() -> None:
 
 
 def judge_without_events(requirement: Requirement, ending: Ending) -> Run:
-    run = measured({CART: []}, requirements=(requirement,), remarks=(describe(blocked(0)),))
-    evidence = evidence_of([CART], ending=ending, blocked=blocked(0))
-    return verdict.judge(run, by_lane({CART: []}), evidence)
+    run = measured({CART: []}, remarks=(describe(blocked(0)),))
+    evidence = evidence_of([CART], ending=ending, required=[requirement], blocked=blocked(0))
+    return evidence.judge(run, by_lane({CART: []}))
 
 
 def test_an_application_that_does_not_start_gets_the_flag() -> None:

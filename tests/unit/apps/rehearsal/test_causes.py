@@ -6,11 +6,11 @@ import pytest
 from rehearsed import CART, HIT, cell, event, manifests, requests
 from shop_objects import BARE, deployment
 
-from kubedrill.apps.checkup.findings import Disruption
 from kubedrill.apps.checkup.rules import RULES
-from kubedrill.apps.rehearsal.evidence import ContainerEnd, PodLife, RowKind
-from kubedrill.apps.rehearsal.judge import causes
 from kubedrill.drill.judge import failures
+from kubedrill.drill.judge.services import causes
+from kubedrill.drill.judge.services.record import ContainerEnd, PodLife, RowKind
+from kubedrill.drill.results.disruption import Disruption
 
 # The new pod is ready after 15 s. The old one is deleted then, and gets SIGTERM 10 s later.
 OLD = PodLife("shop/old", "worker-1", (CART,), ((0, 15),), (15, 28), sleeps={"": 10})

@@ -8,26 +8,29 @@ from rehearsed import (
     DB,
     DRILL,
     HIT,
+    Conditions,
+    by_lane,
     cell,
     event,
+    evidence_of,
     judge,
     kind_of,
     manifests,
+    measured,
     requests,
     waiting,
 )
 from shop_objects import BUDGET, SERVICE, deployment
 
-from kubedrill.apps.rehearsal.evidence import (
-    Conditions,
+from kubedrill.cluster.host.cpu import CpuTime
+from kubedrill.drill.judge.services import causes
+from kubedrill.drill.judge.services.events import (
     Dependency,
     EventFailure,
     EventPart,
     Eviction,
     PlayedEvent,
 )
-from kubedrill.apps.rehearsal.judge import causes
-from kubedrill.cluster.host.cpu import CpuTime
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import cells
 from kubedrill.drill.results.run import Cell
@@ -131,7 +134,9 @@ class TestLimits:
         assert (judged.state, judged.missed) == ("failed", ("failures",))
 
     def test_an_outage_that_no_limit_judges_is_not_called_a_pass(self) -> None:
-        judged = cell(requests(range(100, 480)), DRILL)
+        samples = {CART: requests(range(100, 480))}
+        evidence = evidence_of(samples, event(DRILL)).with_services(has_default_limits=False)
+        (judged,) = evidence.judge(measured(samples), by_lane(samples)).table.cells
         assert judged.state == "no limit"
         assert cells.format_long(judged)[0] == "no limit: down 38.0 s"
 
@@ -146,7 +151,7 @@ class TestLimits:
     def test_a_cell_that_no_fault_reached_does_not_pass(self) -> None:
         elsewhere = event("drain", replace(HIT, hit=()))
         run = judge(requests(), elsewhere)
-        assert [judged.state for judged in run.rehearsal.cells] == ["not hit"]
+        assert [judged.state for judged in run.table.cells] == ["not hit"]
         assert (run.verdict, run.requirements) == ("inconclusive", ())
         assert cell(requests(TWO_SECONDS), elsewhere).state == "failed"
 
@@ -156,7 +161,7 @@ class TestLimits:
 
     def test_a_limit_on_a_row_that_is_missing_is_undecided(self) -> None:
         run = judge(requests(), event("drain"), within=["shop/db 1m"])
-        assert [judged.state for judged in run.rehearsal.cells] == ["ok", "undecided"]
+        assert [judged.state for judged in run.table.cells] == ["ok", "undecided"]
         why = "--within sets a limit for it, and it was not measured"
         assert sentences.headline(run) == f"INCONCLUSIVE: shop/db has no verdict for drain: {why}"
         assert judge(requests(), event("drain"), within=["rollout shop/db 1m"]).verdict == "passed"
@@ -178,7 +183,7 @@ class TestLimits:
 class TestExcuses:
     def test_waits_for_a_core_leave_timeouts_undecided(self) -> None:
         run = judge(TIMEOUTS, event("drain"), conditions=BUSY)
-        assert (run.verdict, run.cause, run.rehearsal.cells[0].state) == (
+        assert (run.verdict, run.cause, run.table.cells[0].state) == (
             "inconclusive",
             "busy",
             "undecided",
@@ -225,7 +230,7 @@ class TestExcuses:
     def test_slow_nodes_excuse_every_missed_limit_and_later_requests(self) -> None:
         slow = Conditions(slowdown=4)
         run = judge(requests(TWO_SECONDS), event("drain"), conditions=slow)
-        assert (run.cause, run.rehearsal.cells[0].state) == ("other", "undecided")
+        assert (run.cause, run.table.cells[0].state) == ("other", "undecided")
         late = requests(unsent=range(200, 250))
         assert cell(late, "drain").state == "undecided"
         assert cell(late, "drain", conditions=slow).state == "ok"
@@ -233,8 +238,7 @@ class TestExcuses:
     def test_a_dead_probe_node_explains_missing_samples_but_no_failure(self) -> None:
         conditions = Conditions(unsampled={CART: "its node was down"})
         run = judge(requests(unsent=range(200, 250)), event("drain"), conditions=conditions)
-        doubt = "no request was sent for 5.1 s: its node was down"
-        assert (run.cause, run.requirements[0].excuse) == ("other", doubt)
+        assert (run.cause, run.requirements[0].excuse) == ("other", "its node was down")
         assert cell(requests(TWO_SECONDS), "drain", conditions=conditions).state == "failed"
 
     def test_a_probe_that_has_ended_is_no_busy_host(self) -> None:
@@ -253,13 +257,15 @@ class TestExcuses:
     def test_an_event_whose_time_ran_out(
         self, setback: EventFailure, failure: str, state: str
     ) -> None:
-        stuck = event(DRILL, problem="stuck", setback=setback, failing_rows=(CART,))
+        stuck = event(DRILL, problem="stuck", failure_kind=setback, failing_rows=(CART,))
         samples = requests(range(400, 500), failure=failure)
-        assert judge(samples, stuck, conditions=BUSY).rehearsal.cells[-1].state == state
-        assert judge(samples, stuck).rehearsal.cells[-1].state == "failed"
+        assert judge(samples, stuck, conditions=BUSY).table.cells[-1].state == state
+        assert judge(samples, stuck).table.cells[-1].state == "failed"
 
     def test_a_pod_without_a_node_blames_nobody(self) -> None:
-        run = judge(requests(), event("rollout", problem="stuck", setback=EventFailure.NO_ROOM))
+        run = judge(
+            requests(), event("rollout", problem="stuck", failure_kind=EventFailure.NO_ROOM)
+        )
         assert (run.verdict, run.cause) == ("inconclusive", "other")
 
 
@@ -280,7 +286,7 @@ class TestExplanations:
         assert cell(requests(TWO_SECONDS), "drain", within=["all 5s"]).notes == ()
         assert cell(requests(), "drain", within=["all p99 5ms"]).notes == ()
         assert cell(TIMEOUTS, "drain", conditions=BUSY).rules
-        database = judge({DB: requests(TWO_SECONDS)}, event("drain")).rehearsal.cells[0]
+        database = judge({DB: requests(TWO_SECONDS)}, event("drain")).table.cells[0]
         assert (database.rules, database.causes) == ((), (causes.UNKNOWN_CAUSE,))
 
     @pytest.mark.parametrize(
@@ -334,8 +340,8 @@ class TestDependencies:
         samples = requests(range(100, 150))
         assert cell(samples, DEPENDENCY, within=["all 1s"]).state == "suffers"
         run = judge(samples, DEPENDENCY, within=["dependency all 1s"], application=NO_FINDINGS)
-        assert run.rehearsal.cells[0].state == "failed"
-        assert run.rehearsal.cells[0].causes == ("while shop/db is down, 50 of 50 requests fail",)
+        assert run.table.cells[0].state == "failed"
+        assert run.table.cells[0].causes == ("while shop/db is down, 50 of 50 requests fail",)
         first = run.requirements[0]
         assert first.text == "shop/cart: no outage longer than 1 s (while shop/db is down)"
         assert [requirement.ok for requirement in run.requirements] == [False, True]
@@ -356,7 +362,7 @@ class TestDependencies:
         drain = event("drain", replace(HIT, start=40))
         run = judge(samples, drain, DEPENDENCY, application=NO_FINDINGS)
         needs = "it needs shop/db, whose requests failed, too"
-        assert run.rehearsal.cells[0].causes == (needs if is_named else causes.UNKNOWN_CAUSE,)
+        assert run.table.cells[0].causes == (needs if is_named else causes.UNKNOWN_CAUSE,)
 
 
 class TestChecks:
@@ -365,10 +371,10 @@ class TestChecks:
         application = manifests(deployment(1), SERVICE, budget)
         run = judge(
             requests(),
-            event("drain", problem="blocked", setback=EventFailure.BLOCKED),
+            event("drain", problem="blocked", failure_kind=EventFailure.BLOCKED),
             application=application,
         )
-        served, ended = run.rehearsal.cells
+        served, ended = run.table.cells
         assert (run.verdict, served.state) == ("failed", "ok")
         assert (ended.service, ended.event, ended.state) == ("the event ends", "drain", "failed")
         problem, finding = ended.notes
@@ -376,7 +382,7 @@ class TestChecks:
         last = run.requirements[-1]
         assert (last.text, last.measured) == ("the event ends: it passes (drain)", "blocked")
         stuck = judge(requests(), event("rollout", problem="stuck"), application=application)
-        assert stuck.rehearsal.cells[-1].notes == ("stuck",)
+        assert stuck.table.cells[-1].notes == ("stuck",)
 
     def test_verify_has_a_cell_in_each_event_that_ran_it(self) -> None:
         events = [
@@ -385,7 +391,7 @@ class TestChecks:
             event("node-failure"),
         ]
         run = judge(requests(), *events)
-        found = [judged for judged in run.rehearsal.cells if judged.service == "--verify"]
+        found = [judged for judged in run.table.cells if judged.service == "--verify"]
         assert [(judged.event, judged.state, judged.missed, judged.notes) for judged in found] == [
             ("rollout", "ok", (), ()),
             ("drain", "failed", ("check",), ("data is lost",)),

@@ -18,27 +18,28 @@ from rehearsed import (
 )
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal.evidence import Conditions, EventPart, Eviction, PodLife, RowKind
-from kubedrill.apps.rehearsal.judge import causes, verdict
+from kubedrill.drill.judge.services import causes
+from kubedrill.drill.judge.services.events import EventPart, Eviction
+from kubedrill.drill.judge.services.record import PodLife, RowKind, TableRow
 from kubedrill.drill.probes.in_pod import ProbePodTuning
 from kubedrill.drill.results.run import Cell, Run, Sample
 from kubedrill.drill.run.sampling import service_probes
 from kubedrill.system.errors import InvalidSpec
 
 EXPORT = "shop/web:80/export"
+WITH_KEPT = (TableRow(CART, CART, PROBES[CART].probe_name, kept_lane=PROBES[DB].probe_name),)
 
 
 def judge_both(new: list[Sample], kept: list[Sample], name: str = "rollout", **more: object) -> Run:
     """Judge the cart, whose kept connections borrow the lane of the database."""
     samples = {CART: new, DB: kept}
     record = evidence_of([CART], event(name), **more)
-    rows = (replace(record.rows[0], kept_lane=PROBES[DB].probe_name),)
-    return verdict.judge(measured(samples), by_lane(samples), replace(record, rows=rows))
+    return record.with_services(rows=WITH_KEPT).judge(measured(samples), by_lane(samples))
 
 
 def test_a_reset_of_a_kept_connection_fails_a_rollout() -> None:
     run = judge_both(requests(), requests({200, 300}))
-    (found,) = run.rehearsal.cells
+    (found,) = run.table.cells
     assert (run.verdict, found.state, found.failed, found.kept_failed) == ("failed", "failed", 2, 2)
 
 
@@ -46,14 +47,12 @@ def test_errors_that_go_on_only_over_kept_connections_are_of_the_stopping_pod() 
     old = PodLife("shop/old", "a", (CART,), ((0, 15),), (15, 21), sleeps={"nginx": 5, "api": 0})
     pods = [old, PodLife("shop/new", "b", (CART,), ((15, 60),))]
     new, kept = (requests(range(151, end), failure="502") for end in (155, 200))
-    (cause,) = judge_both(new, kept, pods=pods, application=manifests()).rehearsal.cells[0].causes
+    (cause,) = judge_both(new, kept, pods=pods, application=manifests()).table.cells[0].causes
     assert "let the container api serve for as long as nginx may call it" in cause
 
 
 def test_a_cell_counts_the_requests_of_both_kinds_of_connection() -> None:
-    (found,) = judge_both(
-        requests({200, 201, 202}), requests({200}, failure="cut-off")
-    ).rehearsal.cells
+    (found,) = judge_both(requests({200, 201, 202}), requests({200}, failure="cut-off")).table.cells
     assert (found.failed, found.requests, found.kept_failed, found.kept_requests) == (
         4,
         800,
@@ -70,9 +69,7 @@ def test_a_share_holds_for_each_kind_of_connection_alone() -> None:
 @pytest.mark.parametrize(("name", "state"), [("node-failure", "ok"), ("drain", "failed")])
 def test_after_a_crash_any_success_shows_a_living_pod(name: str, state: str) -> None:
     unlucky = requests(range(110, 180))
-    assert (
-        judge_both(requests(), unlucky, name, within=["all 5s"]).rehearsal.cells[0].state == state
-    )
+    assert judge_both(requests(), unlucky, name, within=["all 5s"]).table.cells[0].state == state
 
 
 def judge_crash(new: set[int], kept: set[int]) -> Cell:
@@ -80,10 +77,8 @@ def judge_crash(new: set[int], kept: set[int]) -> Cell:
     crash = EventPart("it dies", 10, (CART,), end=50, eviction=Eviction(17, 22, {CART: 0}, (), 15))
     samples = {CART: requests(new)[::2], DB: requests(kept)[::4]}
     record = evidence_of([CART], event("node-failure", crash))
-    record = replace(
-        record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].probe_name),), advice=()
-    )
-    return verdict.judge(measured(samples), by_lane(samples), record).rehearsal.cells[0]
+    record = record.with_services(rows=WITH_KEPT, advice=())
+    return record.judge(measured(samples), by_lane(samples)).table.cells[0]
 
 
 def test_a_stall_after_the_recovery_fails_neither_kind_of_connection() -> None:
@@ -100,12 +95,6 @@ def test_new_connections_do_not_recover_for_kept_ones() -> None:
 
 def test_kept_connections_do_not_recover_for_new_ones() -> None:
     assert judge_crash({120, 150, 182, 214}, set()).state == "failed"
-
-
-def test_the_probe_of_an_older_cluster_is_not_taken_for_kept_connections() -> None:
-    old = Conditions(kept_connections=False)
-    (found,) = judge_both(requests(), requests({200}), conditions=old).rehearsal.cells
-    assert (found.state, found.kept_requests) == ("ok", 0)
 
 
 def slow_cell(failed: int, name: str = "rollout", **more: object) -> Cell:
@@ -137,7 +126,7 @@ def test_a_slow_row_that_no_fault_reached_does_not_pass() -> None:
 
 def test_a_slow_request_has_a_row_beside_that_of_its_service(cluster: ScriptedCluster) -> None:
     result = cluster.rehearse(*application("web", 2), slow=(EXPORT,), event=("rollout", "drain"))
-    rows = [(row.name, row.request, bool(row.kept_lane)) for row in result.evidence.rows]
+    rows = [(row.name, row.request, bool(row.kept_lane)) for row in result.record.services.rows]
     assert rows == [("shop/web", "GET /", True), ("shop/web:slow", "slow GET /...", False)]
     assert result.run.verdict == "passed"
 
@@ -164,7 +153,7 @@ def test_a_few_failures_before_the_eviction_prove_no_outage(evicted: int, state:
     record = evidence_of([CART], event("node-failure", crash))
     run = measured({CART: samples})
     run = replace(run, lanes=(replace(run.lanes[0], interval=0.2),))
-    assert verdict.judge(run, by_lane({CART: samples}), record).rehearsal.cells[0].state == state
+    assert record.judge(run, by_lane({CART: samples})).table.cells[0].state == state
 
 
 def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) -> None:
@@ -179,7 +168,7 @@ def test_no_service_fails_for_rows_that_only_connect(cluster: ScriptedCluster) -
     services = ("shop/db:80", "shop/cache:80")
     items = [*application("db", 1), *application("cache", 1)]
     run = cluster.rehearse(*items, service=services, event=("dependency",)).run
-    assert [found.state for found in run.rehearsal.cells] == ["not measured"] * 2
+    assert [found.state for found in run.table.cells] == ["not measured"] * 2
     assert cluster.did == []
 
 

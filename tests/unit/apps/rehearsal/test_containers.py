@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from rehearsed import CART, HIT, cell, event, judge, requests
+from rehearsed import CART, HIT, Conditions, cell, event, judge, requests
 
-from kubedrill.apps.rehearsal.evidence import Conditions, ContainerEnd, PodLife, RowKind
 from kubedrill.apps.rehearsal.play.pod_history import PodHistory
+from kubedrill.drill.judge.services.record import ContainerEnd, PodLife, RowKind
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import cells
 from kubedrill.drill.run.sampling import wait_log
@@ -95,7 +95,7 @@ class TestHistory:
 class TestWorker:
     def test_a_killed_container_fails_the_event(self) -> None:
         run = judge(requests(), event("rollout"), kind=RowKind.PODS, pods=[KILLED, KILLED])
-        (found,) = run.rehearsal.cells
+        (found,) = run.table.cells
         assert (cells.format_short(found), found.failures) == ("FAIL killed", {"killed": 2})
         assert "of shop/cart-1 was killed at the end of its grace period of 15 s" in found.causes[0]
         assert sentences.describe_verdict(run).startswith(

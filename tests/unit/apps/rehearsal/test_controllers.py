@@ -5,7 +5,6 @@ from xml.etree import ElementTree
 import pytest
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal import evidence
 from kubedrill.apps.rehearsal.plan import given_limits
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.drill.judge.findings import controllers
@@ -22,7 +21,7 @@ from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.stored import RunContext
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Cell
-from kubedrill.drill.run import Scenario
+from kubedrill.drill.run import Scenario, record_files
 
 NAME = "shop/mirror"
 SOUND = ControllerRow(NAME, ("Pods",), 9, 150)
@@ -35,7 +34,8 @@ def rehearse(cluster: ScriptedCluster, *rows: controllers.Observation) -> Rehear
     left = list(rows)
 
     def body(lab: ScriptedCluster) -> None:
-        lab.requirements.append(controllers.as_requirement(left.pop(0)))
+        lab.baseline(1)
+        lab.add_requirement(controllers.as_requirement(left.pop(0)))
 
     names = ("first", "second")[: len(rows)]
     drills = [Scenario(name, "", "", body, controllers=True) for name in names]
@@ -62,8 +62,8 @@ def test_all_outputs_agree(
 ) -> None:
     result = rehearse(cluster, *earlier, row)
     run = run_files.load(result.directory)
-    assert evidence.load(result.directory).later_runs == result.evidence.later_runs
-    cell = run.rehearsal.cells[-1]
+    assert len(record_files.read_record(result.directory).other_runs) == len(earlier)
+    cell = run.table.cells[-1]
     assert (run.verdict, cell.state) == (verdict, state)
     assert sentences.describe_verdict(run).endswith(row.describe())
     cases = ElementTree.parse(result.directory / "junit.xml").findall(f".//*[@classname='{NAME}']")

@@ -4,12 +4,13 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from rehearsed import CART, DB, HIT, cell, event, judge, requests
+from rehearsed import CART, DB, HIT, Conditions, cell, event, judge, requests
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
-from kubedrill.apps.rehearsal.judge import crashes, table
 from kubedrill.apps.rehearsal.play import probe_log
+from kubedrill.drill.judge.services import crashes, table
+from kubedrill.drill.judge.services.events import Dependency, Eviction
+from kubedrill.drill.judge.services.record import RowKind
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report import cells
 from kubedrill.drill.results.run import Cell
@@ -24,7 +25,7 @@ DB_IS_DOWN = event("dependency", replace(HIT, held=(10, 15), dependency=Dependen
 
 def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
     run = judge(requests(range(120, 180, 4)), CRASH)
-    (judged,) = run.rehearsal.cells
+    (judged,) = run.table.cells
     assert (judged.crash_share, judged.crash_seconds) == (25, 6)
     assert (cells.format_short(judged), judged.notes) == (
         "PASS 25% for 6 s",
@@ -52,17 +53,15 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
 )
 def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str, harm: str) -> None:
     run = judge(requests(failed), CRASH, within=["shop/cart recovery 6s"])
-    assert cells.format_short(run.rehearsal.cells[0]) == line
+    assert cells.format_short(run.table.cells[0]) == line
     assert harm in sentences.describe_verdict(run)
 
 
 def test_an_outage_without_a_limit_that_the_undo_ended_is_reported_as_such() -> None:
     run = judge(requests(range(120, 300, 4)), CRASH, within=["shop/cart recovery 6s"])
-    unlimited = replace(
-        run.rehearsal.cells[0], state="no limit", limits={}, missed=(), downtime=8.3
-    )
+    unlimited = replace(run.table.cells[0], state="no limit", limits={}, missed=(), downtime=8.3)
     sentence = sentences.describe_verdict(
-        replace(run, verdict="passed", rehearsal=replace(run.rehearsal, cells=(unlimited,)))
+        replace(run, verdict="passed", table=replace(run.table, cells=(unlimited,)))
     )
     assert "was down for 8.3 s during node-failure, and did not recover before the undo" in sentence
 
@@ -79,7 +78,7 @@ def test_the_log_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it() -> 
 
 def test_a_baseline_widens_a_limit_on_the_recovery() -> None:
     within = ["all recovery 1s"]
-    baseline = judge(requests(range(100, 120, 4)), CRASH, within=within).rehearsal.cells
+    baseline = judge(requests(range(100, 120, 4)), CRASH, within=within).table.cells
     for last, state in ((200, "known"), (260, "failed")):
         samples = requests(range(100, last, 4))
         assert cell(samples, CRASH, within=within, baseline=baseline).state == state
@@ -91,7 +90,8 @@ def test_a_baseline_widens_a_limit_on_the_recovery() -> None:
         pytest.param(range(100, 230, 3), "ok", id="just in time"),
         pytest.param(range(100, 233, 3), "failed", id="too late"),
         pytest.param(range(100, 300, 20), "failed", id="one in twenty goes on failing"),
-        pytest.param([*range(100, 180, 3), *range(200, 300, 3)], "ok", id="it had recovered"),
+        pytest.param([*range(100, 180, 3), *range(200, 270, 3)], "ok", id="a short relapse"),
+        pytest.param([*range(100, 180, 3), *range(200, 300, 3)], "failed", id="a long one"),
         pytest.param(range(160, 300, 3), "failed", id="good requests before NotReady"),
         pytest.param(range(300, 340), "ok", id="after the node is back"),
     ],
@@ -120,11 +120,11 @@ def test_if_the_node_returns_early_the_last_second_decides(
 
 def test_no_recovery_is_named_as_the_reason() -> None:
     run = judge(NEVER_RECOVERS, CRASH)
-    assert (run.verdict, cells.format_short(run.rehearsal.cells[0])) == (
+    assert (run.verdict, cells.format_short(run.table.cells[0])) == (
         "failed",
         "FAIL no recovery",
     )
-    assert crashes.CRASH_EXPLANATION not in run.rehearsal.cells[0].notes
+    assert crashes.CRASH_EXPLANATION not in run.table.cells[0].notes
     harm = "shop/cart went on losing requests during node-failure"
     assert sentences.describe_verdict(run).startswith(
         f"{harm} (allowed: until 5 s after the node is NotReady)"
@@ -174,7 +174,7 @@ def test_a_known_outage_may_end_a_little_after_the_time_to_recover() -> None:
 
 def test_a_client_that_is_down_again_after_its_recovery_fails() -> None:
     samples = requests([*range(100, 180), *range(210, 490)])
-    assert cell(samples, CRASH, kind=RowKind.CLIENT).missed == ("downtime",)
+    assert cell(samples, CRASH, kind=RowKind.CLIENT).missed == ("downtime", "recovery")
 
 
 def test_a_client_may_wait_for_a_dead_pod_while_another_one_is_left() -> None:
@@ -202,7 +202,7 @@ def test_ready_pods_are_judged_only_by_a_limit_with_their_name() -> None:
 @pytest.mark.parametrize("kind", [RowKind.HEALTH, RowKind.CONNECTION])
 def test_a_shallow_request_cannot_pass_a_dependency(kind: RowKind) -> None:
     run = judge(requests(), DB_IS_DOWN, kind=kind)
-    assert (run.rehearsal.cells[0].state, run.rehearsal.cells[0].notes) == (
+    assert (run.table.cells[0].state, run.table.cells[0].notes) == (
         "not measured",
         (table.SHALLOW_REQUEST_NOTE,),
     )
@@ -227,7 +227,7 @@ def test_the_node_with_most_pods_of_each_workload_dies(cluster: ScriptedCluster)
 
 def test_a_crash_lasts_until_a_recovery_can_be_seen(cluster: ScriptedCluster) -> None:
     result = cluster.rehearse(*application("web", 2), event=("node-failure",))
-    eviction = result.evidence.played.events[0].parts[0].eviction
+    eviction = result.record.services.events[0].parts[0].eviction
     assert eviction.nodes_returned - eviction.not_ready >= 7
 
 

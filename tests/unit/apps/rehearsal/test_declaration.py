@@ -2,14 +2,13 @@
 
 import pytest
 
-from kubedrill.apps.checkup.findings import Disruption
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
 from kubedrill.apps.rehearsal.play.events import event
+from kubedrill.drill.judge.services.events import EventCategory
+from kubedrill.drill.results.disruption import Disruption
 
 VALID = {
     "name": "a",
     "nature": EventCategory.CRASH,
-    "default_limit": 1,
     "disruption": Disruption.OTHER,
 }
 
@@ -24,7 +23,6 @@ def yields_nothing(*_: object) -> None:
         ({"name": "Two words"}, "lowercase"),
         ({"nature": "typo"}, "EventCategory"),
         ({"disruption": "typo"}, "Disruption"),
-        ({"default_limit": -1}, "at least 0"),
         ({}, "yield an EventPart"),
     ],
 )

@@ -11,21 +11,23 @@ from command_lines import status_of
 from drill_child import FakeChild
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal.evidence import PodLife
-from kubedrill.apps.rehearsal.in_drills import pod_fates, runs
+from kubedrill.apps.rehearsal.in_drills import runs
 from kubedrill.apps.rehearsal.in_drills.flags import ApplicationFlags
-from kubedrill.apps.rehearsal.in_drills.pod_fates import PodFate
 from kubedrill.apps.rehearsal.install import installation
 from kubedrill.apps.rehearsal.install.site import Site
+from kubedrill.apps.rehearsal.play import drill_player, pod_fates
+from kubedrill.apps.rehearsal.play.pod_fates import PodFate
 from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.limits import DOWNTIME
+from kubedrill.drill.judge.services.events import EventKind
+from kubedrill.drill.judge.services.record import PodLife, ProbeLimit
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.extension import RunOptions
 from kubedrill.drill.run.fitting import new_cluster
 from kubedrill.drill.run.output import repeat_command
-from kubedrill.drill.run.probe_limits import UserLimit
+from kubedrill.drill.run.user_services.lab_services import Services
 from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.system.terminal.console import Console
 
@@ -51,7 +53,8 @@ def request_of(arguments: str, monkeypatch: pytest.MonkeyPatch) -> DrillRequest:
 def list_watched(request: DrillRequest) -> list[str]:
     assert request.application
     plan = request.application.flags.read_plan()
-    return [service.text for service in runs.watch_services(request.watching, plan).services]
+    watching = runs.watch_services(request.watching, plan)
+    return [service.text for service in (*watching.later_services, *watching.services)]
 
 
 class TestFlags:
@@ -78,7 +81,7 @@ class TestFlags:
         self, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         Path("rehearse.yaml").write_text(
-            "{filename: shop.yaml, reach: db.example, verify: 'true', "
+            "{filename: shop.yaml, reach: db.example, verify: 'true', interval: 1s, "
             "within: [all 3s, all 1%, rollout shop/web 9s]}"
         )
         request = request_of("--apply rehearse.yaml --reach 192.0.2.7", monkeypatch)
@@ -86,11 +89,13 @@ class TestFlags:
         assert spec.reach == ("192.0.2.7", "db.example")
         assert request.application
         plan = request.application.flags.read_plan()
-        assert plan.omissions[-1].text.endswith(": the limits of events, verify")
+        assert plan.omissions[-1].text.endswith(": the limits of events, interval")
+        assert plan.settings.verify == "true"
         (probe,) = plan.rows.probe_pod_requests.values()
-        given = UserLimit(probe.probe_name, DOWNTIME, 2)
+        given = ProbeLimit(probe.probe_name, DOWNTIME, 2)
         lab: Any = SimpleNamespace(probe_limits=SimpleNamespace(user_limits=[given]))
-        runs._add_limits_of_file(lab, plan)
+        lab.services = Services(lab, str)
+        drill_player._hand_over_limits(lab, plan, EventKind.for_drill("drain"))
         assert [limit.at_most for limit in lab.probe_limits.user_limits] == [2, 1]
 
     @pytest.mark.parametrize(

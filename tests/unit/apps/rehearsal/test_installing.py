@@ -160,7 +160,7 @@ def test_objects_without_their_crd_are_left_out_with_a_note(cluster: ScriptedClu
 def test_a_refused_object_fails_the_run_and_the_rest_is_removed(cluster: ScriptedCluster) -> None:
     cluster.refusals = ["bad port", "bad name"]
     run = rehearse(cluster, *WEB)
-    assert (run.verdict, run.rehearsal.cells) == ("failed", ())
+    assert (run.verdict, run.table.cells) == ("failed", ())
     assert run.reason == "the API refuses the manifests: bad port; bad name"
     assert cluster.removed == ["Namespace shop", "Deployment web", "Service web"]
 

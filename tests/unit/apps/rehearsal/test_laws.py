@@ -5,30 +5,31 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 import pytest
-from rehearsed import CART, DB, DRILL, kind_of, waiting
+from rehearsed import CART, DB, DRILL, Conditions, Evidence, kind_of, waiting
 from seeds import seeds
 
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
-from kubedrill.apps.rehearsal.evidence import (
-    Conditions,
-    ContainerEnd,
+from kubedrill.drill.judge.record import RunRecord
+from kubedrill.drill.judge.services.events import (
     Dependency,
+    DrillCrash,
+    EventCategory,
     EventFailure,
     EventPart,
     Eviction,
-    Evidence,
-    GivenLimit,
-    Played,
     PlayedEvent,
+)
+from kubedrill.drill.judge.services.record import (
+    ContainerEnd,
+    GivenLimit,
     PodLife,
     RowKind,
+    ServicesRecord,
     TableRow,
     UserLimits,
 )
-from kubedrill.apps.rehearsal.judge import verdict
-from kubedrill.drill.judge.verdict import Ending
+from kubedrill.drill.results.observed import ClusterHistory, StateChange
 from kubedrill.drill.results.outcomes import WORST_FIRST
-from kubedrill.drill.results.run import Cell, ProbeInfo, Run, Sample
+from kubedrill.drill.results.run import Cell, FaultSpan, ProbeInfo, Run, Sample
 
 START, END, LAST = 4, 24, 28
 EVENTS = ("rollout", "node-failure", "node-failure", "dependency", DRILL)
@@ -50,7 +51,14 @@ class Case:
     def judge(self) -> Run:
         lanes = tuple(ProbeInfo(name, name, 0.2, "service", "new") for name in ("new", "kept"))
         run = Run("rehearse", "", "inconclusive", "", "", LAST, {}, "", "", lanes=lanes)
-        return verdict.judge(run, self.lanes, self.evidence)
+        faults = [
+            FaultSpan("kill", "a", "", item.start, item.undo) for item in self.services.crashes
+        ]
+        return self.evidence.judge(replace(run, faults=tuple(faults)), self.lanes)
+
+    @property
+    def services(self) -> ServicesRecord:
+        return self.evidence.record.services
 
     def rank(self) -> int:
         return WORST_FIRST.index(self.judge().verdict)
@@ -62,18 +70,17 @@ class Case:
         return replace(self, lanes=lanes)
 
     def with_played(self, **changes: object) -> Case:
-        played = replace(self.evidence.played, **changes)
-        return replace(self, evidence=replace(self.evidence, played=played))
+        return replace(self, evidence=self.evidence.with_services(**changes))
 
     def with_event(self, **changes: object) -> Case:
-        return self.with_played(events=(replace(self.evidence.played.events[0], **changes),))
+        return self.with_played(events=(replace(self.services.events[0], **changes),))
 
     def with_conditions(self, **changes: object) -> Case:
-        return self.with_played(conditions=replace(self.evidence.played.conditions, **changes))
+        conditions = replace(self.evidence.conditions, **changes)
+        return replace(self, evidence=replace(self.evidence, conditions=conditions))
 
     def with_limits(self, **changes: object) -> Case:
-        limits = replace(self.evidence.limits, **changes)
-        return replace(self, evidence=replace(self.evidence, limits=limits))
+        return self.with_played(limits=replace(self.services.limits, **changes))
 
 
 def fail(sample: Sample, failure: str) -> Sample:
@@ -99,7 +106,7 @@ def add_failures(case: Case, dice: random.Random, kinds: tuple[str, ...] = FAILU
 def add_failed_container(case: Case, dice: random.Random) -> Case:
     end = ContainerEnd(dice.uniform(0, LAST), "main", dice.choice(("killed", "crashed")), 137)
     return case.with_played(
-        pods=(*case.evidence.played.pods, PodLife("a/b", "node", (CART,), ends=(end,)))
+        pods=(*case.services.pods, PodLife("a/b", "node", (CART,), ends=(end,)))
     )
 
 
@@ -113,7 +120,7 @@ def make_event(dice: random.Random) -> PlayedEvent:
         part.held, part.dependency = (5, 8), Dependency(DB, 0)
     if dice.random() < 0.15:
         setback = dice.choice(list(EventFailure))
-        return PlayedEvent(kind, (part,), "stuck", setback=setback, failing_rows=(CART,))
+        return PlayedEvent(kind, (part,), "stuck", failure_kind=setback, failing_rows=(CART,))
     return PlayedEvent(kind, (part,))
 
 
@@ -140,8 +147,12 @@ def make_case(seed: int, combination: Combination) -> tuple[Case, random.Random]
             for start, latency in zip(starts, latencies, strict=True)
         ]
     conditions = dice.choice([Conditions(), waiting(0.7), waiting(1, 8, 16)])
-    played = Played((event,), conditions)
-    calm = Case(Evidence((row,), UserLimits(tuple(given)), (), played, Ending()), lanes)
+    services = ServicesRecord((row,), (event,), UserLimits(tuple(given)))
+    if event.is_drill and dice.random() < 0.6:
+        services = replace(services, crashes=(DrillCrash(6, 6, 20, until_not_ready=8),))
+        changes = dice.choice([(), (StateChange(11, "node-not-ready", "a", "a"),)])
+        conditions = replace(conditions, history=ClusterHistory(changes=changes))
+    calm = Case(Evidence(RunRecord(services=services), conditions), lanes)
 
     def disturb(case: Case) -> Case:
         for _ in range(dice.choice((0, 1, 1, 2))):
@@ -150,7 +161,7 @@ def make_case(seed: int, combination: Combination) -> tuple[Case, random.Random]
 
     if has_baseline:
         earlier = disturb(add_failures(calm, dice)).with_conditions(waits=())
-        calm = calm.with_limits(baseline=earlier.judge().rehearsal.cells)
+        calm = calm.with_limits(baseline=earlier.judge().table.cells)
     return disturb(calm), dice
 
 
@@ -168,7 +179,7 @@ def test_the_cases_have_every_verdict_and_every_state() -> None:
         "not hit",
         "not measured",
     }
-    assert {cell.state for run in runs for cell in run.rehearsal.cells} == states
+    assert {cell.state for run in runs for cell in run.table.cells} == states
 
 
 @each_combination
@@ -199,13 +210,13 @@ def test_a_longer_outage_never_gives_a_better_verdict(combination: Combination, 
 def list_poorer(case: Case, dice: random.Random) -> Iterator[Case]:
     """A single failed request that goes unrecorded leaves no trace. So whole times go missing."""
     start = dice.uniform(START, END - 8)
-    if case.evidence.rows[0].kind is not RowKind.SLOW:  # it has long pauses anyway
+    if case.services.rows[0].kind is not RowKind.SLOW:  # it has long pauses anyway
         yield case.with_samples(lambda sample: None if 0 <= sample.start - start < 8 else sample)
     yield case.with_samples(lambda _: None)
     yield case.with_samples(lambda _: None, dice.choice(list(case.lanes)))
-    yield case.with_played(pods=()).with_conditions(unwatched=((0, LAST),))
+    yield case.with_played(pods=(), unwatched=((0, LAST),))
     yield case.with_conditions(waits=())
-    yield case.with_event(parts=None)
+    yield case.with_event(kind=kind_of("drain"), parts=None)
 
 
 @each_combination
@@ -223,13 +234,13 @@ def test_an_unplayed_event_or_an_unmeasured_limit_is_no_pass(
     combination: Combination, seed: int
 ) -> None:
     case, _ = make_case(seed, combination)
-    (event,) = case.evidence.played.events
+    (event,) = case.services.events
     unplayed = case.with_played(events=(event, PlayedEvent(kind_of("drain"), None)))
     limit = GivenLimit(event.kind.name, DB, "downtime", 60)
-    unmeasured = case.with_limits(given=(*case.evidence.limits.given, limit))
+    unmeasured = case.with_limits(given=(*case.services.limits.given, limit))
     for other in (unplayed, unmeasured):
         assert other.judge().verdict != "passed"
-        assert other.with_limits(baseline=other.judge().rehearsal.cells).judge().verdict != "passed"
+        assert other.with_limits(baseline=other.judge().table.cells).judge().verdict != "passed"
 
 
 def list_unlike(cell: Cell) -> Iterator[Cell]:
@@ -246,12 +257,12 @@ def test_a_baseline_excuses_only_the_same_failure_in_the_same_cell(
 ) -> None:
     case = make_case(seed, combination)[0].with_limits(baseline=())
     alone = case.judge()
-    for baseline in zip(*map(list_unlike, alone.rehearsal.cells), strict=True):
+    for baseline in zip(*map(list_unlike, alone.table.cells), strict=True):
         run = case.with_limits(baseline=baseline).judge()
-        assert (run.verdict, run.rehearsal.cells) == (alone.verdict, alone.rehearsal.cells)
-    if {"downtime", "failures", "recovery"} & set(alone.rehearsal.cells[0].missed):
-        other = replace(alone.rehearsal.cells[0], failures={"418": 1})
-        assert case.with_limits(baseline=(other,)).judge().rehearsal.cells[0].state != "known"
+        assert (run.verdict, run.table.cells) == (alone.verdict, alone.table.cells)
+    if {"downtime", "failures", "recovery"} & set(alone.table.cells[0].missed):
+        other = replace(alone.table.cells[0], failures={"418": 1})
+        assert case.with_limits(baseline=(other,)).judge().table.cells[0].state != "known"
 
 
 @each_combination
@@ -266,7 +277,7 @@ def test_a_busy_machine_excuses_only_timeouts(combination: Combination, seed: in
 
     case = case.with_samples(without_waits).with_event(problem="")
     idle, busy = (case.with_conditions(waits=waiting(share).waits).judge() for share in (0, 1))
-    assert (busy.verdict, busy.rehearsal.cells) == (idle.verdict, idle.rehearsal.cells)
+    assert (busy.verdict, busy.table.cells) == (idle.verdict, idle.table.cells)
 
 
 @each_combination
@@ -287,8 +298,8 @@ def test_installation_and_removal_count_for_nothing(combination: Combination, se
         return sample if START - 1 <= sample.start < END else fail(sample, failure)
 
     ends = tuple(ContainerEnd(time, "main", "killed", 137) for time in (START - 1, END + 1))
-    pods = (*case.evidence.played.pods, PodLife("a/c", "node", (CART,), ends=ends))
+    pods = (*case.services.pods, PodLife("a/c", "node", (CART,), ends=ends))
     before, after = case.judge(), case.with_samples(change).with_played(pods=pods).judge()
     assert after.verdict == before.verdict
-    for old, new in zip(before.rehearsal.cells, after.rehearsal.cells, strict=True):
+    for old, new in zip(before.table.cells, after.table.cells, strict=True):
         assert (new.state, new.failures, new.downtime) == (old.state, old.failures, old.downtime)

@@ -10,7 +10,6 @@ import pytest
 import yaml
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal import evidence
 from kubedrill.apps.rehearsal.install import site
 from kubedrill.apps.rehearsal.plan import rehearsal_plan
 from kubedrill.apps.rehearsal.plan.settings import Settings
@@ -21,7 +20,7 @@ from kubedrill.drill.faults.needs import Lack
 from kubedrill.drill.faults.service_down import ServiceDown
 from kubedrill.drill.results import run as runs
 from kubedrill.drill.results import run_files
-from kubedrill.drill.run import Scenario
+from kubedrill.drill.run import Scenario, record_files
 from kubedrill.system.terminal.console import Console
 
 TWO = [*application("web", 2), *application("api", 2)]
@@ -30,7 +29,7 @@ REASON = "on worker-2, the kernel says no"
 
 
 def states(run: runs.Run) -> dict[str, str]:
-    return {cell.event: cell.state for cell in run.rehearsal.cells if cell.service == "shop/web"}
+    return {cell.event: cell.state for cell in run.table.cells if cell.service == "shop/web"}
 
 
 def refuse(cluster: ScriptedCluster, kind: str, *, is_certain: bool = True) -> None:
@@ -46,8 +45,8 @@ def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
     result = cluster.rehearse(*TWO, accept=("event:dependency",))
     saved = run_files.load(result.directory)
     assert (saved.verdict, states(saved)) == ("passed", OTHERS)
-    assert saved.rehearsal.left_out == {"dependency": REASON}
-    assert evidence.load(result.directory).played.left_out == saved.rehearsal.left_out
+    assert saved.table.left_out == {"dependency": REASON}
+    assert record_files.read_record(result.directory).services.left_out == saved.table.left_out
 
     result_screen.show(saved, result.directory, Console())
     for text in (capsys.readouterr().out, (result.directory / "summary.md").read_text()):
@@ -64,21 +63,21 @@ def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
 
 def test_no_fault_is_played_if_a_later_one_cannot_be(cluster: ScriptedCluster) -> None:
     cluster.lacks = {"plane": ["delay"]}
-    assert list(cluster.rehearse(*TWO).run.rehearsal.left_out) == ["dependency"]
+    assert list(cluster.rehearse(*TWO).run.table.left_out) == ["dependency"]
     assert "down shop/web" not in cluster.did
 
 
 def test_later_events_are_played_and_failures_count(cluster: ScriptedCluster) -> None:
     cluster.lacks = {"worker-1": ["nft_rt"]}
     run = cluster.rehearse(*application("web", 1), *application("api", 2)).run
-    assert (run.verdict, list(run.rehearsal.left_out)) == ("failed", ["zone-failure"])
+    assert (run.verdict, list(run.table.left_out)) == ("failed", ["zone-failure"])
     assert list(states(run)) == ["rollout", "drain", "node-failure", "dependency"]
 
 
 def test_an_event_without_faults_needs_nothing(cluster: ScriptedCluster) -> None:
     cluster.lacks = {"worker-2": ["close_sockets"]}
     run = cluster.rehearse(*application("web", 2)).run
-    assert (run.rehearsal.left_out, states(run)["dependency"]) == ({}, "not hit")
+    assert (run.table.left_out, states(run)["dependency"]) == ({}, "not hit")
 
 
 def test_it_is_named_beside_a_release(cluster: ScriptedCluster, tmp_path: Path) -> None:
@@ -87,14 +86,14 @@ def test_it_is_named_beside_a_release(cluster: ScriptedCluster, tmp_path: Path) 
     cluster.lacks = {"worker-2": ["close_sockets"]}
     run = cluster.rehearse(*TWO, from_=(str(old),)).run
     assert "release" in states(run)
-    assert run.rehearsal.left_out == {"dependency": REASON}
+    assert run.table.left_out == {"dependency": REASON}
 
 
 def test_a_late_refusal_of_the_first_fault_leaves_the_event_out(cluster: ScriptedCluster) -> None:
     refuse(cluster, "down")
     run = cluster.rehearse(*TWO).run
     assert (run.verdict, states(run)) == ("inconclusive", OTHERS)
-    assert run.rehearsal.left_out == {"dependency": "too late"}
+    assert run.table.left_out == {"dependency": "too late"}
 
 
 @pytest.mark.parametrize(
@@ -113,7 +112,7 @@ def test_any_other_late_refusal_keeps_the_results_and_is_no_pass(
     refuse(cluster, kind, is_certain=is_certain)
     run = cluster.rehearse(*TWO, **settings).run
     assert states(run) == {**OTHERS, "dependency": "not played"}
-    assert (run.verdict, run.rehearsal.left_out) == ("inconclusive", {})
+    assert (run.verdict, run.table.left_out) == ("inconclusive", {})
 
 
 SLOW = Scenario("slow", "", "", lambda _: None, kernel=("delay",))

@@ -62,8 +62,8 @@ def test_no_drill_enlarges_a_twin(needs: dict[str, int]) -> None:
 
 def test_the_user_enlarges_a_twin_and_so_accepts_it() -> None:
     assert spec_of(twin=TWIN, workers="1").workers == 1
-    assert plan_of(twin=TWIN, workers="1").limits.accepted_omissions == ("added-workers",)
-    assert plan_of(twin=TWIN).limits.accepted_omissions == ()
+    assert plan_of(twin=TWIN, workers="1").accepted_omissions == ("added-workers",)
+    assert plan_of(twin=TWIN).accepted_omissions == ()
 
 
 @pytest.mark.parametrize("twin", ["", TWIN])

@@ -1,4 +1,4 @@
-"""What e8bfc682 stored of a real rehearsal opens, is judged alike, and serves as a baseline."""
+"""What e8bfc682 stored of a real rehearsal opens, keeps its verdict, and serves as a baseline."""
 
 from pathlib import Path
 
@@ -6,11 +6,11 @@ import pytest
 from rehearsed import CART, read_cells
 
 from kubedrill.apps.rehearsal.plan.given_limits import read_baseline
-from kubedrill.apps.rehearsal.report import again
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import Sample
+from kubedrill.drill.run import rejudge
 from kubedrill.system import paths, shell
 
 ARCHIVE = paths.repository() / "tests" / "data" / "rehearsal-e8bfc682.tar.gz"
@@ -28,19 +28,15 @@ def test_its_report_has_a_sentence_with_its_limit(directory: Path) -> None:
     assert "(allowed: " in sentence
 
 
-def test_it_is_judged_alike(directory: Path) -> None:
-    saved, now = again.judge_again(directory)
-    assert [cell.state for cell in now.rehearsal.cells] == [
-        cell.state for cell in saved.rehearsal.cells
-    ]
-    assert [cell.kind for cell in now.rehearsal.cells] == [
-        cell.kind for cell in saved.rehearsal.cells
-    ]
-    assert all(cell.failures for cell in now.rehearsal.cells if cell.failed)
+def test_it_keeps_its_verdict(directory: Path) -> None:
+    saved, now = rejudge.rejudge(directory)
+    assert [cell.state for cell in now.table.cells] == [cell.state for cell in saved.table.cells]
+    assert [cell.kind for cell in now.table.cells] == [cell.kind for cell in saved.table.cells]
+    assert now.verdict == saved.verdict
 
 
 def test_it_is_a_baseline(directory: Path) -> None:
-    assert read_baseline(directory) == run_files.load(directory).rehearsal.cells
+    assert read_baseline(directory) == run_files.load(directory).table.cells
 
 
 @pytest.mark.parametrize(

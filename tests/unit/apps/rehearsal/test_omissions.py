@@ -123,7 +123,7 @@ def test_a_pod_that_is_back_on_the_drained_node_fails_the_drain(cluster: Scripte
     agent = application("agent", 1, nodeName="worker-1")
     run = cluster.rehearse(*WEB, *agent, event=("drain",), within=("all 1m",)).run
     assert sentences.headline(run).startswith("FAILED: the drain did not complete: shop/agent-")
-    assert run.rehearsal.cells[-1].harms == ("shop/agent: back on the drained node",)
+    assert run.table.cells[-1].harms == ("shop/agent: back on the drained node",)
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_a_refusal_is_no_timeout_that_load_could_excuse(
     cluster.are_rollouts_stuck = True
     cluster.meanwhile = refuse_pods
     run = cluster.rehearse(*WEB, event=ROLLOUT, timeout="10s").run
-    assert run.rehearsal.cells[-1].problem == problem
+    assert run.table.cells[-1].problem == problem
 
 
 def test_only_an_event_that_takes_nodes_away_needs_a_cluster_without_data(

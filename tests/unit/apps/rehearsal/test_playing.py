@@ -1,5 +1,6 @@
 """Whole rehearsals on a scripted cluster: what each event does, and what comes of it."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -7,14 +8,13 @@ import pytest
 from scripted_cluster import TOLERATION, ScriptedCluster, application
 
 from kubedrill.api import Drain
-from kubedrill.apps.checkup.findings import Disruption
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
-from kubedrill.apps.rehearsal.evidence import Dependency
 from kubedrill.apps.rehearsal.play import events
 from kubedrill.apps.rehearsal.report.result_files import RehearsalResult
 from kubedrill.cluster.manifests.sources import rendering
 from kubedrill.cluster.operate.membership.drain import DrainFailed
+from kubedrill.drill.judge.services.events import Dependency, EventCategory
 from kubedrill.drill.results import run_files
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.caretaker import Caretaker, NoCleanUp
 from kubedrill.system.errors import CommandFailed, KubedrillError
@@ -32,13 +32,11 @@ TWO_EVENTS = ("rollout", "drain")
 
 
 def states(result: RehearsalResult, row: str = "shop/web") -> dict[str, str]:
-    return {cell.event: cell.state for cell in result.run.rehearsal.cells if cell.service == row}
+    return {cell.event: cell.state for cell in result.run.table.cells if cell.service == row}
 
 
 def notes_of(result: RehearsalResult, row: str) -> list[str]:
-    return [
-        note for cell in result.run.rehearsal.cells if cell.service == row for note in cell.notes
-    ]
+    return [note for cell in result.run.table.cells if cell.service == row for note in cell.notes]
 
 
 def drill(name: str, *, passes: bool = True, samples: bool = True) -> Scenario:
@@ -59,23 +57,23 @@ class TestEvents:
         assert [played[event] for event in moving] == 4 * ["ok"]
         assert played["dependency"] == "not hit"
         assert cluster.did[0] == "rollout restart --namespace=shop deployment/web"
-        assert run_files.load(result.directory).rehearsal.cells == result.run.rehearsal.cells
+        assert run_files.load(result.directory).table.cells == result.run.table.cells
 
     def test_one_pod_fails_whenever_it_is_lost(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*LONE, event=("drain", "node-failure", "zone-failure"))
         assert result.run.verdict == "failed"
         assert list(states(result).values()) == 3 * ["failed"]
-        crash = result.evidence.played.events[1].parts[0]
+        crash = result.record.services.events[1].parts[0]
         assert (crash.hit, crash.wiped) == (("shop/web",), ("shop/web",))
         assert crash.eviction.default_delays == {"shop/web": 340}
         assert "would be down for about 6 minutes" in notes_of(result, "shop/web")[-1]
-        failures = [step for step in result.run.steps if step.kind == "fail"]
-        assert failures[0].text.startswith("NOT MET: own-shop-web-80: no failed request (drain)")
+        missed = [item.text for item in result.run.requirements if not item.ok]
+        assert missed[0] == "own-shop-web-80: no failed request (drain)"
 
     def test_parts_follow_each_other_without_a_gap(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*WEB, event=("drain",))
         assert cluster.did == ["Drain worker-1", "Drain worker-2", "Drain worker-3"]
-        first, second, last = result.evidence.played.events[0].parts
+        first, second, last = result.record.services.events[0].parts
         assert (first.end, second.end) == (second.start, last.start)
         assert last.end == result.run.duration - 1  # open requests get their timeout
 
@@ -114,7 +112,7 @@ class TestEvents:
         self, cluster: ScriptedCluster
     ) -> None:
         result = cluster.rehearse(*LONE, BUDGET, event=TWO_EVENTS)
-        rollout, drain = result.evidence.played.events
+        rollout, drain = result.record.services.events
         assert cluster.acted_at[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
         assert drain.parts[0].start == rollout.parts[-1].end
 
@@ -154,7 +152,7 @@ class TestEvents:
         assert states(result) == {"dependency": "suffers", "node-failure": "failed"}
         assert states(result, "shop/db")["dependency"] == "ok"
         assert "it needs shop/db, whose requests failed, too" in notes_of(result, "shop/web")
-        assert result.evidence.played.events[0].parts[-1].dependency == Dependency("shop/db", 0.25)
+        assert result.record.services.events[0].parts[-1].dependency == Dependency("shop/db", 0.25)
 
     def test_a_second_service_of_the_same_pods_is_no_dependency(
         self, cluster: ScriptedCluster
@@ -212,7 +210,7 @@ class TestEventsThatDoNotEnd:
     ) -> None:
         cluster.never_ready = {wait}
         result = cluster.rehearse(*LONE, drills=[drill("dns")], with_fixes=True)
-        assert (result.run.verdict, result.run.rehearsal.cells) == (verdict, ())
+        assert (result.run.verdict, result.run.table.cells) == (verdict, ())
         assert result.run.reason.startswith(f"not seen: {wait}")
         assert (len(cluster.applied), (result.directory / "fixes").exists()) == (1, False)
 
@@ -283,7 +281,17 @@ class TestFurtherDrills:
         assert result.run.reason.startswith("not met: DNS works: so it seems; dns: failed;")
         assert states(result) == {"rollout": "ok", "dns": "ok", "access": "ok"}
         assert "<title>dns: failed" in (out / "drill-dns.html").read_text()
-        assert len(result.evidence.later_runs) == 2
+        assert len(result.record.other_runs) == 2
+
+    def test_the_runner_sees_that_a_drill_returns_false(self, cluster: ScriptedCluster) -> None:
+        dns = drill("dns")
+
+        def body(lab: Any) -> bool:
+            dns.body(lab)
+            return False
+
+        cluster.rehearse(*WEB, event=("dns",), drills=[replace(dns, body=body)])
+        assert cluster.drill_result is False
 
     def test_only_the_last_run_leaves_the_application(self, cluster: ScriptedCluster) -> None:
         cluster.rehearse(*WEB, event=("rollout",), drills=[drill("dns")])
@@ -315,7 +323,7 @@ class TestFurtherDrills:
         drills = [drill("dns", samples=False), drill("access")]
         result = cluster.rehearse(*WEB, event=("dns", "access"), drills=drills)
         assert (result.run.verdict, states(result)) == ("inconclusive", {"access": "ok"})
-        assert result.run.reason.startswith("dns has no probe pod")
+        assert result.run.reason.startswith("not tested: application: dns has sent no")
 
 
 class TestFixes:
@@ -327,7 +335,7 @@ class TestFixes:
             *LONE, event=("drain",), with_fixes=True, out=out, allow=("one-replica:web",)
         )
         assert (result.run.verdict, result.run.notes, result.directory) == ("failed", (), out)
-        assert [cell.state for cell in run_files.load(out).rehearsal.with_fixes] == ["ok"]
+        assert [cell.state for cell in run_files.load(out).table.with_fixes] == ["ok"]
         assert run_files.load(out / "with-fixes").verdict == "passed"
         assert (out / "fixes" / "kustomization.yaml").exists()
         assert "PodDisruptionBudget" in [item["kind"] for item in cluster.applied[1]]
@@ -355,15 +363,9 @@ class TestFixes:
 
 
 class TestDeclaration:
-    @pytest.mark.parametrize("nature", [EventCategory.PLANNED, EventCategory.CRASH])
-    def test_an_event_that_could_never_fail_is_refused(self, nature: EventCategory) -> None:
-        with pytest.raises(ValueError, match="needs a default_limit"):
-            events.event("new", nature=nature, default_limit=None, disruption=Disruption.OTHER)
-
     def test_an_event_needs_a_new_name_and_a_docstring(self) -> None:
         about = {
             "nature": EventCategory.PLANNED,
-            "default_limit": 0,
             "disruption": Disruption.OTHER,
         }
         with pytest.raises(ValueError, match="declared twice"):

@@ -1,12 +1,9 @@
 """What a result says about the depth and the cost of its requests."""
 
-from dataclasses import replace
-
 import pytest
 from rehearsed import CART, by_lane, event, evidence_of, judge, measured, requests, waiting
 
-from kubedrill.apps.rehearsal.evidence import RowKind, UserLimits
-from kubedrill.apps.rehearsal.judge import verdict
+from kubedrill.drill.judge.services.record import RowKind, UserLimits
 
 
 @pytest.mark.parametrize(
@@ -23,8 +20,8 @@ from kubedrill.apps.rehearsal.judge import verdict
 def test_a_team_can_demand_real_requests(kind: RowKind, failed: list[int], wanted: str) -> None:
     samples = {CART: requests(failed)}
     evidence = evidence_of(samples, event("rollout"), kind=kind)
-    evidence = replace(evidence, limits=UserLimits(real_requests=True))
-    assert verdict.judge(measured(samples), by_lane(samples), evidence).verdict == wanted
+    evidence = evidence.with_services(limits=UserLimits(real_requests=True))
+    assert evidence.judge(measured(samples), by_lane(samples)).verdict == wanted
 
 
 @pytest.mark.parametrize("share", [0, 0.9])

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from rehearsed import event, judge, read_cells, requests
 
-from kubedrill.apps.rehearsal.evidence import EventFailure
 from kubedrill.apps.rehearsal.install.release_damage import ReleaseDamage, StoredState, list_harms
+from kubedrill.drill.judge.services.events import EventFailure
 from kubedrill.drill.results import old_rehearsals
 from kubedrill.drill.results.run import Cell, Run
 
@@ -40,7 +40,7 @@ def test_a_claim_must_stay_the_same(uid: str, fate: str) -> None:
 def judge_harms(harms: list[ReleaseDamage], baseline: Sequence[Cell] = ()) -> Run:
     text = "; ".join(harm.text for harm in harms)
     keys = tuple(key for harm in harms for key in harm.keys)
-    release = event("release", problem=text, setback=EventFailure.HARMED, harms=keys)
+    release = event("release", problem=text, failure_kind=EventFailure.HARMED, harms=keys)
     return judge(requests(), release, baseline=baseline)
 
 
@@ -52,9 +52,7 @@ def change_secret(key: str, pod: str) -> list[ReleaseDamage]:
 
 @pytest.mark.parametrize("is_old", [False, True])
 def test_a_baseline_excuses_only_the_same_harm_to_the_same_object(is_old: bool) -> None:
-    saved = [
-        asdict(cell) for cell in judge_harms(change_secret("password", "web-1")).rehearsal.cells
-    ]
+    saved = [asdict(cell) for cell in judge_harms(change_secret("password", "web-1")).table.cells]
     for cell in saved if is_old else ():
         del cell["harms"]
     baseline = read_cells(saved)
@@ -68,10 +66,12 @@ def test_a_baseline_excuses_only_the_same_harm_to_the_same_object(is_old: bool) 
 @pytest.mark.parametrize(("name", "verdict"), [("a", "passed"), ("b", "failed")])
 def test_a_blocked_drain_excuses_only_its_own_budget(name: str, verdict: str) -> None:
     def block(budget: str, baseline: Sequence[Cell] = ()) -> Run:
-        drain = event("drain", problem="blocked", setback=EventFailure.BLOCKED, harms=(budget,))
+        drain = event(
+            "drain", problem="blocked", failure_kind=EventFailure.BLOCKED, harms=(budget,)
+        )
         return judge(requests(), drain, baseline=baseline)
 
-    assert block(name, block("a").rehearsal.cells).verdict == verdict
+    assert block(name, block("a").table.cells).verdict == verdict
 
 
 def test_a_rollback_may_remove_what_the_release_has_added() -> None:

@@ -57,7 +57,7 @@ def release(
 
 
 def states(result: RehearsalResult) -> list[tuple[str, str, str]]:
-    return [(cell.event, cell.service, cell.state) for cell in result.run.rehearsal.cells]
+    return [(cell.event, cell.service, cell.state) for cell in result.run.table.cells]
 
 
 def images_of(applied: list[Item]) -> list[str]:
@@ -98,7 +98,7 @@ def test_a_release_deletes_no_namespace(cluster: ScriptedCluster) -> None:
 def test_a_release_whose_requests_go_on_failing_is_rolled_back(cluster: ScriptedCluster) -> None:
     cluster.needs = {"web": "cache"}
     result = release(cluster, [*WEB, *CACHE], NEW_WEB, event=BOTH)
-    failed, ended, back = result.run.rehearsal.cells
+    failed, ended, back = result.run.table.cells
     assert (failed.state, ended.problem, back.event) == ("failed", "still-failing", "rollback")
     assert ended.notes[0] == "all pods are ready, but requests still fail: shop/web"
 
@@ -145,7 +145,7 @@ def test_an_old_version_that_does_not_run_blames_nobody(
     run = release(cluster, [*WEB, *CACHE], WEB, event=events, timeout="20s").run
     assert run.verdict == verdict
     assert new_version.OLD_VERSION_FAILED_NOTE in " ".join([run.reason, *run.notes])
-    assert not [cell for cell in run.rehearsal.cells if cell.event in BOTH]
+    assert not [cell for cell in run.table.cells if cell.event in BOTH]
 
 
 def test_only_an_old_version_that_crashes_is_passed_over(cluster: ScriptedCluster) -> None:

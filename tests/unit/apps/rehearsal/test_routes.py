@@ -215,15 +215,15 @@ class TestInACluster:
         run = cluster.rehearse(
             *WEB, *database, ingress("/"), event=events, within=("shop/db 5m",)
         ).run
-        states = {(cell.service, cell.event): cell.state for cell in run.rehearsal.cells}
-        assert (run.verdict, run.rehearsal.cells[0].service) == ("failed", "shop.example/")
+        states = {(cell.service, cell.event): cell.state for cell in run.table.cells}
+        assert (run.verdict, run.table.cells[0].service) == ("failed", "shop.example/")
         assert [states["shop.example/", event] for event in events] == ["failed", "suffers"]
         assert states["shop/web", "node-failure"] == "ok"
         assert {"Pod front-door", "Ingress kubedrill-front-door-1"} <= set(cluster.removed)
 
     def test_a_limit_for_a_service_holds_for_its_routes(self, cluster: ScriptedCluster) -> None:
         run = cluster.rehearse(*WEB, ingress("/"), event=("rollout",), within=("shop/web 7s",)).run
-        assert [(cell.state, cell.allowed) for cell in run.rehearsal.cells] == 2 * [
+        assert [(cell.state, cell.allowed) for cell in run.table.cells] == 2 * [
             ("ok", "no outage longer than 7 s")
         ]
 
@@ -235,6 +235,6 @@ class TestInACluster:
 
         monkeypatch.setattr(front_door.conda_tools, "send", fail)
         run = cluster.rehearse(*WEB, ingress("/"), event=("rollout",)).run
-        assert [cell.service for cell in run.rehearsal.cells] == ["shop/web"]
+        assert [cell.service for cell in run.table.cells] == ["shop/web"]
         assert run.verdict == "inconclusive"
         assert "routes without a controller are not measured: it is offline" in run.reason

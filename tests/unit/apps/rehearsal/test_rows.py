@@ -12,12 +12,12 @@ from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application
 
 from kubedrill.apps.rehearsal import steps
-from kubedrill.apps.rehearsal.evidence import RowKind
 from kubedrill.apps.rehearsal.plan import preview, rehearsal_plan, rows, settings
 from kubedrill.apps.rehearsal.plan.rows import Rows
 from kubedrill.apps.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.apps.rehearsal.play import clients
 from kubedrill.cli.main import program
+from kubedrill.drill.judge.services.record import RowKind
 from kubedrill.drill.results.run import Sample
 from kubedrill.system import dry_run
 from kubedrill.system.errors import InvalidSpec
@@ -191,7 +191,7 @@ def test_a_request_that_works_only_for_the_kubelet_gives_way_to_a_connection(
     items = application("web", 2)
     items[1]["spec"]["clusterIP"] = "10.0.0.7"
     run = cluster.rehearse(*items, event=("rollout",)).run
-    assert (run.rehearsal.cells[0].request, len(run.notes)) == (request_text, int(status == "400"))
+    assert (run.table.cells[0].request, len(run.notes)) == (request_text, int(status == "400"))
 
 
 def test_a_clients_command_comes_unchanged_from_a_secret() -> None:

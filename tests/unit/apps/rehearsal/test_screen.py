@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 from rehearsed import event, judge, requests
 
-from kubedrill.apps.rehearsal.evidence import RowKind
-from kubedrill.apps.rehearsal.judge import causes
 from kubedrill.apps.rehearsal.report import result_screen
 from kubedrill.drill.judge.findings import controllers
+from kubedrill.drill.judge.services import causes
+from kubedrill.drill.judge.services.record import RowKind
 from kubedrill.drill.report import cells
 from kubedrill.drill.results.run import Run
 from kubedrill.system.terminal import terminal_text
@@ -25,12 +25,11 @@ def six_weak_services() -> Run:
     found = []
     for number in range(6):
         name = f"shop/web-{number}"
-        notes = tuple(note.replace("shop/cart", name) for note in run.rehearsal.cells[0].notes)
+        notes = tuple(note.replace("shop/cart", name) for note in run.table.cells[0].notes)
         found += [
-            replace(run.rehearsal.cells[0], service=name, event=kind, notes=notes)
-            for kind in EVENTS
+            replace(run.table.cells[0], service=name, event=kind, notes=notes) for kind in EVENTS
         ]
-    return replace(run, rehearsal=replace(run.rehearsal, cells=tuple(found)))
+    return replace(run, table=replace(run.table, cells=tuple(found)))
 
 
 def test_six_services_fit_a_screen(tmp_path: Path, capsys: Capture) -> None:
@@ -70,7 +69,7 @@ def test_verbose_has_every_cause(tmp_path: Path, capsys: Capture) -> None:
     run = six_weak_services()
     result_screen.show(run, tmp_path, Console(verbose=True))
     printed = capsys.readouterr().out
-    assert all(note in printed for note in run.rehearsal.cells[-1].notes)
+    assert all(note in printed for note in run.table.cells[-1].notes)
     assert "must have: no failed request" in printed
 
 
@@ -112,9 +111,9 @@ def test_the_legend_explains_only_the_words_of_the_table(tmp_path: Path, capsys:
     run = six_weak_services()
     result_screen.show(run, tmp_path, Console())
     assert "(known" not in capsys.readouterr().out
-    known = replace(run.rehearsal.cells[0], state="known", downtime=0, failed=2)
+    known = replace(run.table.cells[0], state="known", downtime=0, failed=2)
     result_screen.show(
-        replace(run, rehearsal=replace(run.rehearsal, cells=(known, run.rehearsal.cells[1]))),
+        replace(run, table=replace(run.table, cells=(known, run.table.cells[1]))),
         tmp_path,
         Console(),
     )

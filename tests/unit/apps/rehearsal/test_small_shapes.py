@@ -12,10 +12,11 @@ from rehearsed import CART, HIT, cell, event, requests
 from scripted_cluster import WORKERS, ScriptedCluster, application
 
 from kubedrill.api import Drain
-from kubedrill.apps.rehearsal.evidence import ContainerEnd, Eviction, PodLife, RowKind
 from kubedrill.apps.rehearsal.install import fitting
 from kubedrill.apps.rehearsal.play import clients
 from kubedrill.drill.judge.findings import omissions
+from kubedrill.drill.judge.services.events import Eviction
+from kubedrill.drill.judge.services.record import ContainerEnd, PodLife, RowKind
 from kubedrill.drill.judge.verdict import Unmet
 from kubedrill.drill.probes.in_pod import PodSamples
 from kubedrill.drill.results.run import Sample
@@ -57,7 +58,7 @@ def list_steps(cluster: ScriptedCluster) -> list[str]:
 
 def test_a_sound_application_passes_on_three_control_planes(planes: ScriptedCluster) -> None:
     run = planes.rehearse(*WEB).run
-    states = {item.event: item.state for item in run.rehearsal.cells}
+    states = {item.event: item.state for item in run.table.cells}
     assert [states[name] for name in ("drain", "node-failure", "zone-failure")] == 3 * ["ok"]
     assert run.verdict == "passed"
     assert list_steps(planes)[:3] == [f"Drain {node}" for node in WORKERS]

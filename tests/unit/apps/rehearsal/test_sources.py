@@ -12,13 +12,12 @@ from typing import Any
 import pytest
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal.evidence import TableRow
 from kubedrill.apps.rehearsal.plan.settings import UserClient
 from kubedrill.apps.rehearsal.play import clients, sources
 from kubedrill.apps.rehearsal.play.application import Application
+from kubedrill.drill.judge.services.record import TableRow
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.probes import in_pod
-from kubedrill.drill.results import run_files
 from kubedrill.drill.results.run import ProbeInfo, Sample
 from kubedrill.system import shell
 from kubedrill.system.errors import InvalidSpec
@@ -61,12 +60,12 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
     return by_row
 
 
-def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
+def test_both_kinds_of_rows_are_sampled_during_the_events(
     cluster: ScriptedCluster, failing: dict[str, Fails]
 ) -> None:
     failing["shop/web"] = lambda second: 7.5 <= second < 9.5
     result = cluster.rehearse(*WEB, WORKER, clients=(CLIENT,), event=("drain",))
-    client, worker = result.run.rehearsal.cells
+    client, worker = result.run.table.cells
     assert (client.request, client.state, client.downtime) == ("your client", "failed", 2.01)
     assert (worker.request, worker.state) == ("its pods run, and end cleanly", "ok")
     assert cluster.did[:2] == ["start curl 1", "start worker"]
@@ -77,9 +76,8 @@ def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
         in cluster.messages
     )
     figures = {item.lane: item for item in result.run.figures}["own-shop-web-client"]
-    stored = run_files.read_samples(result.directory, figures.lane)
-    assert (figures.samples, figures.failed, figures.until) == (len(stored), 20, stored[-1].end)
-    assert set(figures.latency) == {"before"}
+    stored = result.samples[figures.lane]
+    assert (figures.samples, figures.failed) == (len(stored), 20)
 
 
 def test_a_client_may_learn_of_a_loss_after_the_last_pod_is_gone(
@@ -101,7 +99,7 @@ def test_an_application_may_be_only_a_worker(
 ) -> None:
     cluster.exit_codes["worker"] = status
     run = cluster.rehearse(WORKER, event=("drain",), accept=accept).run
-    assert (run.verdict, len(run.rehearsal.cells[0].warnings)) == (verdict, len(accept))
+    assert (run.verdict, len(run.table.cells[0].warnings)) == (verdict, len(accept))
     assert ("no container failed" in sentences.describe_verdict(run)) == (status == 0)
 
 

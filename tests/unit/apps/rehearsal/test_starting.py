@@ -8,8 +8,8 @@ from scripted_cluster import Item, ScriptedCluster, application
 
 from kubedrill.apps.rehearsal.install import start_problems
 from kubedrill.drill.judge import failures
-from kubedrill.drill.judge.load import Wait
 from kubedrill.drill.judge.verdict import Inconclusive
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.drill.results.run import Run
 
 WEB = application("web", 2)
@@ -280,7 +280,7 @@ class TestNeeds:
     ) -> None:
         cluster.operator = lambda item: application("db", 2) if item["kind"] == "Db" else []
         run = rehearse(cluster, DB, needs=needs, name="lab", within=("shop/db 7s",))
-        assert [(cell.service, cell.allowed) for cell in run.rehearsal.cells] == [
+        assert [(cell.service, cell.allowed) for cell in run.table.cells] == [
             ("shop/db", "no outage longer than 7 s")
         ]
         assert cluster.did == ["rollout restart --namespace=shop deployment/db"]

@@ -76,7 +76,7 @@ def test_a_tainted_worker_gets_no_label(lab: MagicMock) -> None:
 
 
 def test_a_tainted_worker_gets_no_helper_pod(lab: MagicMock) -> None:
-    lab.internal.controllers.is_audited = True
+    lab.controllers.is_audited = True
     assert adjustments.find_undisturbed_node(lab).name == "worker-2"
 
 

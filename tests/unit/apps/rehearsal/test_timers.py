@@ -4,11 +4,17 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from rehearsed import CART, DRILL, HIT, by_lane, event, evidence_of, judge, measured, requests
+from rehearsed import (
+    CART,
+    HIT,
+    Conditions,
+    event,
+    judge,
+    requests,
+)
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.apps.rehearsal.evidence import Conditions, Eviction, PodLife
-from kubedrill.apps.rehearsal.judge import verdict
+from kubedrill.drill.judge.services.events import Eviction
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.results.run import Run
 
@@ -46,8 +52,8 @@ def crash(part: Any, failed: range, limit: str, **more: Any) -> Run:
 )
 def test_each_kind_of_limit(part: Any, failed: range, limit: str, expected: str) -> None:
     assert crash(part, failed, limit).verdict == expected
-    as_saved_earlier = crash(part, failed, limit, conditions=Conditions())
-    assert as_saved_earlier.verdict == "passed"
+    by_its_own_timers = crash(part, failed, limit, conditions=Conditions())
+    assert by_its_own_timers.verdict == "passed"
 
 
 def test_the_verdict_gives_the_estimate(cluster: ScriptedCluster) -> None:
@@ -61,17 +67,6 @@ def test_the_verdict_gives_the_estimate(cluster: ScriptedCluster) -> None:
 
 
 def test_a_baseline_knows_it() -> None:
-    baseline = crash(ALL_PODS, UNTIL_REPLACED, "60s").rehearsal.cells
+    baseline = crash(ALL_PODS, UNTIL_REPLACED, "60s").table.cells
     run = crash(ALL_PODS, UNTIL_REPLACED, "60s", baseline=baseline)
-    assert (run.verdict, run.rehearsal.cells[0].state) == ("passed", "known")
-
-
-@pytest.mark.parametrize(("stopping", "expected"), [(None, "inconclusive"), ((10, 11), "passed")])
-def test_in_a_drill_a_dead_pod_counts_and_a_drained_one_does_not(
-    stopping: tuple[float, float] | None, expected: str
-) -> None:
-    samples = {CART: requests(UNTIL_REPLACED)}
-    pod = PodLife("shop/cart-1", "worker-1", (CART,), ready=((0, 18),), stopping=stopping)
-    played = event(DRILL, replace(HIT, lost_nodes=("worker-1",)))
-    evidence = evidence_of([CART], played, within=["all 30s"], conditions=SHORT, pods=[pod])
-    assert verdict.judge(measured(samples), by_lane(samples), evidence).verdict == expected
+    assert (run.verdict, run.table.cells[0].state) == ("passed", "known")

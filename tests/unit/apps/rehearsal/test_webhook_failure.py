@@ -15,7 +15,7 @@ HOOK = webhook("guard")
 
 
 def states(result: RehearsalResult) -> dict[str, str]:
-    return {cell.service: cell.state for cell in result.run.rehearsal.cells if cell.event == EVENT}
+    return {cell.service: cell.state for cell in result.run.table.cells if cell.event == EVENT}
 
 
 def test_all_pods_are_frozen_before_any_is_deleted(cluster: ScriptedCluster) -> None:
@@ -28,7 +28,7 @@ def test_all_pods_are_frozen_before_any_is_deleted(cluster: ScriptedCluster) -> 
 def test_a_deadlock_fails_with_its_fix(cluster: ScriptedCluster) -> None:
     cluster.is_deadlocked = True
     result = cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s")
-    check = result.run.rehearsal.cells[-1]
+    check = result.run.table.cells[-1]
     assert (result.run.verdict, check.problem) == ("failed", "deadlock")
     assert "it blocks its own pods; fix: add" in check.causes[0]
 
@@ -107,4 +107,4 @@ def test_only_new_webhooks_of_the_application_are_deleted_with_it(
 def test_a_pod_that_the_event_kills_gets_no_advice_on_sigterm(cluster: ScriptedCluster) -> None:
     cluster.exit_codes["guard"] = 137
     run = cluster.rehearse(*SERVER, HOOK, event=(EVENT,)).run
-    assert "SIGTERM" not in str((run.rehearsal.cells, run.notes))
+    assert "SIGTERM" not in str((run.table.cells, run.notes))

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from source_cluster import SourceCluster
 
-from kubedrill.cluster.twin.running import omissions
+from kubedrill.drill.run.twins import omissions
 
 API_SERVER = "kube-apiserver"
 MANAGER = "kube-controller-manager"

@@ -70,14 +70,14 @@ def lab(source: SourceCluster) -> Mock:
         pod["spec"]["nodeName"] = NODE
     source.add_node(NODE, maxPods=50)
     source.add_flag([NODE], SCHEDULER, "--v=4")
-    lab = Mock(api=source, internal=Mock(omissions=[]))
+    lab = Mock(api=source, record=Mock(omissions=[]))
     lab.cluster.spec = ClusterSpec(workers=0)
     lab.read.side_effect = lambda read, within: read()
     return lab
 
 
 def judged(lab: Mock) -> Requirement:
-    return lab.internal.add_requirement.call_args.args[0]
+    return lab.record.add_requirement.call_args.args[0]
 
 
 def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
@@ -89,7 +89,7 @@ def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
     run = Run(
         "upgrade", "", verdict.verdict, verdict.reason, "", 60, {}, "", "", ended=Ending().error
     )
-    run = replace(run, requirements=(judged(lab),), by_requirements=verdict.by_requirements)
+    run = replace(run, requirements=(judged(lab),), by_requirements=bool(verdict.deciding))
     summary = compose.summarize(run, RunContext())
     assert summary.sentence == (
         "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; "

@@ -9,7 +9,7 @@ from kubedrill.cluster.config import edits
 from kubedrill.cluster.config.node_settings import ZONE
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.loading.spec_loader import load
-from kubedrill.cluster.twin.running import omissions
+from kubedrill.drill.run.twins import omissions
 from kubedrill.system.errors import KubedrillError
 
 

@@ -10,9 +10,9 @@ from source_cluster import SourceCluster
 from kubedrill.cluster.config import stored_settings
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube import scheduling
-from kubedrill.cluster.twin.running import shape as twin_shape
 from kubedrill.drill.run import discovery, scenario
 from kubedrill.drill.run.fitting.pod_nodes import predict_nodes
+from kubedrill.drill.run.twins import shape as twin_shape
 
 MAIN_DRILLS = ("drain", "node-failure", "ha-failover")
 

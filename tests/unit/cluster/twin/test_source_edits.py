@@ -11,16 +11,17 @@ import pytest
 from source_cluster import CONTROL_PLANE, RECORDED, SourceCluster
 
 from kubedrill.cluster.config.differences import list_differences
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
 from kubedrill.cluster.kube.client import HOLLOW
 from kubedrill.cluster.loading.spec_loader import load
-from kubedrill.cluster.twin.running import omissions
 from kubedrill.drill.judge.findings import omissions as weighing
 from kubedrill.drill.judge.verdict import Ending, judge
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import Requirement
 from kubedrill.drill.run import settings
 from kubedrill.drill.run.caretaker import Caretaker
+from kubedrill.drill.run.lab_parts.lab_record import LabRecord
+from kubedrill.drill.run.twins import omissions
 from kubedrill.production.runbook.checks.settings_check import SettingsCheck
 
 API_SERVER = "kube-apiserver"
@@ -47,12 +48,12 @@ class Upgrade:
         before(self.api)
         self.requirements: list[Requirement] = []
         self.notes: list[str] = []
-        lab = Mock(api=self.api, add_requirement=self.requirements.append, note=self.notes.append)
+        lab = Mock(api=self.api, note=self.notes.append)
         self.say = lab.say
-        lab.internal = lab
+        lab.record = LabRecord(lab, Mock())
+        lab.record.add_requirement = self.requirements.append
+        lab.record.add_omissions(omissions.list_all(spec))
         lab.cluster.spec = spec
-        lab.internal.omissions = omissions.list_all(spec)
-        lab.internal.claims = set()
         self._lab = lab
         lab.read.side_effect = lambda read, within: read()
         self.check = SettingsCheck(lab)
@@ -61,10 +62,9 @@ class Upgrade:
         """Return the verdict, and the names of the omissions that keep it from passing."""
         self.check.require_kept(excuse)
         # The source of these tests is smaller than some of its twins, and has another version.
-        about_edits = [
-            item for item in self._lab.internal.omissions if item.kind not in OTHER_KINDS
-        ]
-        self.requirements += weighing.list_requirements(about_edits, self._lab.internal.claims)
+        about_edits = [item for item in self._lab.record.omissions if item.kind not in OTHER_KINDS]
+        rated = weighing.rate(about_edits, self._lab.record.claims)
+        self.requirements += weighing.list_requirements(rated, ())
         return judge(Ending(), self.requirements, []).verdict, weighing.list_open(self.requirements)
 
 
@@ -103,11 +103,11 @@ def test_an_edit_that_the_twin_cannot_have_fails(source: SourceCluster, tmp_path
     assert upgrade.judge() == ("failed", [OIDC_NAME])
     assert "survives: true" in upgrade.notes[0]
     assert [item for item in omissions.list_all(spec) if "oidc" in item.text] == [
-        RunOmission(
+        Doubt(
             "edit",
-            OIDC_NAME,
             "an upgrade drops your hand edit kube-apiserver --oidc-issuer-url "
             "on all control planes, which the twin lacks",
+            OIDC_NAME,
         )
     ]
 
@@ -357,17 +357,17 @@ def test_the_lines_of_an_earlier_release_count() -> None:
 
 def test_each_run_lists_the_omissions(source: SourceCluster, tmp_path: Path) -> None:
     source.add_flag("a", API_SERVER, OIDC)
-    lab = Mock(internal=Mock(omissions=[]))
+    lab = Mock(record=Mock(omissions=[]))
     lab.cluster.spec = source.twin(tmp_path)
     lab.kubectl_retrying.return_value.stdout = ""
     lab.kubectl.side_effect = InterruptedError  # ends the preparation at its first change
     with pytest.raises(InterruptedError):
         Caretaker(lab.cluster, Mock()).prepare(lab)
-    assert [item.name for item in lab.internal.omissions if item.kind == "edit"] == [OIDC_NAME]
-    assert [item.kind for item in lab.internal.omissions if "load balancer" in item.text] == [
+    assert [item.name for item in lab.record.omissions if item.kind == "edit"] == [OIDC_NAME]
+    assert [item.kind for item in lab.record.omissions if "load balancer" in item.text] == [
         "setting"
     ]
-    lab.internal.add_requirement.assert_not_called()
+    lab.record.add_requirement.assert_not_called()
 
 
 def test_a_data_directory_that_is_pointed_back_is_lost() -> None:

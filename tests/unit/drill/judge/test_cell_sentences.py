@@ -9,7 +9,7 @@ from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.drill.judge.words import cell_sentences, phrases
 from kubedrill.drill.judge.words.cell_sentences import CHECK, CONTAINERS, CONTROLLER, VERIFY_ROW
-from kubedrill.drill.results.run import Cell, RehearsalRecord, Run, Verdict
+from kubedrill.drill.results.run import Cell, Run, TableRecord, Verdict
 
 CLEAN = Cell("shop/web", "drain", "ok", requests=100)
 DOWN = replace(CLEAN, failed=20, downtime=2.0, limits={DOWNTIME: 5})
@@ -20,9 +20,7 @@ LOST = "shop/web lost 20 of 100 requests during drain"
 
 
 def say(verdict: Verdict, *cells: Cell) -> str:
-    run = Run(
-        "rehearse", "", verdict, "", "", 60, {}, "", "", rehearsal=RehearsalRecord(cells=cells)
-    )
+    run = Run("rehearse", "", verdict, "", "", 60, {}, "", "", table=TableRecord(cells=cells))
     return cell_sentences.describe_verdict(run)
 
 

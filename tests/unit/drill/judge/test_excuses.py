@@ -13,7 +13,6 @@ from kubedrill.drill.judge.limits import (
     NO_RECOVERY_NEEDED,
     RECOVERY,
     RECOVERY_TIME,
-    Doubt,
     LimitResult,
     RequestLimit,
     Sampling,
@@ -21,6 +20,7 @@ from kubedrill.drill.judge.limits import (
 from kubedrill.drill.judge.load import HostLoad, LoadLog
 from kubedrill.drill.judge.measurement import Measurement
 from kubedrill.drill.judge.words import limit_words
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.run import Outcome, ProbeInfo, Sample
 
 WEB = ProbeInfo("own-web", "web", 1, "service", "new")
@@ -114,19 +114,19 @@ def test_an_idle_host_would_have_saved_the_waits_for_a_core() -> None:
     [
         (HostLoad(), "not met", 19, None),
         (starved(20, 30), "not met", 9, None),
-        (starved(13, 30), "undecided", 2, Doubt.BUSY),
-        (HostLoad(LoadLog(slowdown=2)), "undecided", 0, Doubt.SLOW_NODES),
+        (starved(13, 30), "undecided", 2, DoubtKind.STARVED),
+        (HostLoad(LoadLog(slowdown=2)), "undecided", 0, DoubtKind.SLOW_NODES),
     ],
 )
 def test_the_lower_bound_of_an_outage_is_what_an_idle_host_would_have_seen(
-    load: HostLoad, state: str, at_least: float, doubt: Doubt | None
+    load: HostLoad, state: str, at_least: float, doubt: DoubtKind | None
 ) -> None:
     sampling = Sampling(WEB, 60, load=load)
     result = limits.judge_limit(RequestLimit(DOWNTIME, 5), send(range(10, 30)), sampling)
     assert (result.state, result.doubt, result.unseen_seconds) == (state, doubt, 0)
     assert result.figure.at_least == pytest.approx(at_least, abs=0.5)
     found = limit_words.as_requirement(result, WEB, "", {}).found
-    assert found.get("overload") == ("nodes" if doubt is Doubt.BUSY else None)
+    assert found.get("overload") == ("nodes" if doubt is DoubtKind.STARVED else None)
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ def test_a_success_on_another_connection_at_the_same_time_shows_a_living_pod(
 
 def test_one_request_is_enough_for_a_probe_that_waits_for_results() -> None:
     limit, samples = RequestLimit(DOWNTIME, 5), [Sample(0, 1, "ok")]
-    assert limits.judge_limit(limit, samples, Sampling(WEB, 1)).doubt is Doubt.FEW
+    assert limits.judge_limit(limit, samples, Sampling(WEB, 1)).doubt is DoubtKind.FEW
     assert limits.judge_limit(limit, samples, Sampling(WEB, 1, max_wait=9)).state == "met"
 
 
@@ -179,7 +179,9 @@ def test_a_stored_result_has_the_figure_and_the_bound_that_decides(
 
 
 def test_a_limit_between_the_bounds_is_reported_with_both() -> None:
-    result = LimitResult(RequestLimit(RECOVERY_TIME, 5), Measurement(6, 5, 7), 60, 9, Doubt.CLOSE)
+    result = LimitResult(
+        RequestLimit(RECOVERY_TIME, 5), Measurement(6, 5, 7), 60, 9, DoubtKind.CLOSE
+    )
     item = limit_words.as_requirement(result, WEB, "", {})
     assert item.measured == "time to recover 6.00 s; 9 of 60 requests failed"
     assert item.excuse == "the recovery may have lasted from 5.00 to 7.00 s"

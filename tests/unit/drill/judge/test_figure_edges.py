@@ -8,10 +8,11 @@ import pytest
 
 from kubedrill.drill.judge import causes, limits, outages, quorum, recoveries, requirements, windows
 from kubedrill.drill.judge.failures import TIMEOUT
-from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY, Doubt, RequestLimit, Sampling
+from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY, RequestLimit, Sampling
 from kubedrill.drill.judge.load import HostLoad, LoadLog
 from kubedrill.drill.judge.quorum import Explanation
 from kubedrill.drill.judge.recoveries import Period
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.observed import ClusterHistory, ObservedPod, StateSpan
 from kubedrill.drill.results.run import FaultSpan, Phase, ProbeInfo, Sample
 
@@ -39,7 +40,7 @@ def test_slow_nodes_leave_a_missed_limit_undecided_and_a_kept_one_met() -> None:
     sampling = replace(MINUTE, load=HostLoad(LoadLog(slowdown=4)))
     limit = RequestLimit(DOWNTIME, 5)
     missed = limits.judge_limit(limit, send(range(10, 30)), sampling)
-    assert (missed.state, missed.doubt) == ("undecided", Doubt.SLOW_NODES)
+    assert (missed.state, missed.doubt) == ("undecided", DoubtKind.SLOW_NODES)
     assert (missed.figure.at_least, missed.sent, missed.failed) == (0, 60, 20)
     kept = limits.judge_limit(limit, send(), sampling)
     assert (kept.state, kept.doubt) == ("met", None)
@@ -47,7 +48,7 @@ def test_slow_nodes_leave_a_missed_limit_undecided_and_a_kept_one_met() -> None:
 
 def test_a_probe_without_requests_meets_no_limit() -> None:
     result = limits.judge_limit(RequestLimit(DOWNTIME, 5), [], MINUTE)
-    assert (result.state, result.doubt) == ("undecided", Doubt.FEW)
+    assert (result.state, result.doubt) == ("undecided", DoubtKind.FEW)
 
 
 @pytest.mark.parametrize(("max_wait", "state"), [(0, "undecided"), (10, "met")])

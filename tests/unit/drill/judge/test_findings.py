@@ -3,33 +3,32 @@
 from dataclasses import replace
 
 import pytest
+from made_doubts import BUSY
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge import requirements
 from kubedrill.drill.judge.findings import controllers, flaws, lost_agents, lost_settings, omissions
 from kubedrill.drill.judge.findings.controllers import ControllerRow, RestartCount
 from kubedrill.drill.judge.findings.flaws import Flaw
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.limits import RECOVERY_TIME
-from kubedrill.drill.judge.load import Excuse
 from kubedrill.drill.judge.verdict import Ending, Inconclusive, judge
 from kubedrill.drill.judge.words import cell_sentences, sentences
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import (
     Cell,
     EndpointRecord,
     Failover,
     ProbeFigures,
-    RehearsalRecord,
     Requirement,
     Run,
     Step,
+    TableRecord,
 )
 
 FAILED = Run("drain", "", "failed", "", "", 60, {}, "", "", by_requirements=True)
 PASSED = replace(FAILED, verdict="passed")
 MISSED = Requirement("the pod runs", "it waits", ok=False)
 MISSED_LINE = "expected: the pod runs; saw: it waits"
-BUSY = Excuse("others took the cores", "busy", "others")
 NO_BACKUP = Flaw("no backup was made", "add one")
 OBSTACLE = flaws.leave_undecided("the restore works", NO_BACKUP)
 READS = ProbeFigures("api-read", 600, 9, 0, 2, 2, ((10, 12),))
@@ -51,17 +50,6 @@ def test_a_busy_host_excuses_a_miss_but_no_flaw() -> None:
 def test_a_drill_that_gave_up_on_a_busy_host_says_what_took_the_cores() -> None:
     judged = judge(Ending.of(Inconclusive("no pod started")).with_excuse(BUSY), [], [])
     assert (judged.cause, judged.overload) == ("busy", "others")
-
-
-def test_a_flaw_of_the_run_precedes_other_doubts() -> None:
-    silent = requirements.answered({"DNS": replace(READS, failed=600)})
-    judged = judge(Ending(), [MISSED, silent, requirements.awake([(9, 5)])], ["a probe died"])
-    assert (judged.verdict, judged.cause) == ("inconclusive", "other")
-    assert judged.reason.split("; ") == [
-        "every probe gets a response: never, from beginning to end: DNS",
-        "the host stays awake: it slept for 5.0 s, until 9 s after the start",
-        "a probe died",
-    ]
 
 
 def test_an_unmet_expectation_is_reported_once() -> None:
@@ -95,14 +83,15 @@ def test_an_obstacle_at_which_the_drill_ended_is_not_repeated() -> None:
 
 def test_an_omission_refutes_a_claim_or_leaves_it_open_until_it_is_accepted() -> None:
     left_out = [
-        RunOmission("setting", "swap", "no swap"),
-        RunOmission("edit", "audit", "a flag is lost"),
-        RunOmission("unread", "kubelet", "a file was not read"),
+        Doubt("setting", "no swap", "swap"),
+        Doubt("edit", "a flag is lost", "audit"),
+        Doubt("unread", "a file was not read", "kubelet"),
     ]
-    edit, unread = omissions.list_requirements(left_out, [DrillClaim.UPGRADE])
+    rated = omissions.rate(left_out, [DrillClaim.UPGRADE])
+    edit, unread = omissions.list_requirements(rated, ())
     assert (edit.state, edit.proven, unread.state) == ("not met", True, "undecided")
-    for item in (edit, unread):
-        accepted = omissions.accept(item, ["audit", "kubelet"])
+    all_accepted = omissions.list_requirements(rated, ["audit", "kubelet"])
+    for item, accepted in zip((edit, unread), all_accepted, strict=True):
         assert accepted == Requirement(item.text, f"accepted: {item.measured}", True, item.rule)
 
 
@@ -165,8 +154,8 @@ def test_only_too_many_restarts_get_a_fix() -> None:
 
 def test_a_passed_rehearsal_says_what_it_has_not_tested() -> None:
     cells = tuple(Cell(name, "drain", "ok", requests=9, kind="health") for name in ("a", "b"))
-    record = RehearsalRecord(cells, left_out={"crash": "one node", "release": "no image"})
-    assert cell_sentences.describe_verdict(replace(PASSED, rehearsal=record)).split("; ") == [
+    record = TableRecord(cells, left_out={"crash": "one node", "release": "no image"})
+    assert cell_sentences.describe_verdict(replace(PASSED, table=record)).split("; ") == [
         "no request failed during drain",
         "not tested with real requests: a (only a health check), b (only a health check)",
         "left out: crash, release",

@@ -5,6 +5,7 @@ from dataclasses import replace
 from itertools import groupby
 
 import pytest
+from made_doubts import ASLEEP, distrust, prevent_pass
 from seeds import seeds
 from simulated_history import CART, EVERY, PLANES, SECONDS, TruePod, Truth, make_truth, observe
 
@@ -18,12 +19,13 @@ from kubedrill.drill.judge import (
     requirements,
     timelines,
 )
-from kubedrill.drill.judge.timelines import Poll
-from kubedrill.drill.judge.verdict import Ending, Inconclusive, RunDoubt, judge
+from kubedrill.drill.judge.verdict import Ending, Inconclusive, judge
 from kubedrill.drill.judge.words import requirement_sentences
 from kubedrill.drill.judge.writes import WritesCheck
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.observed import ClusterHistory
 from kubedrill.drill.results.run import Requirement, Sample
+from kubedrill.drill.run.recording.timelines import Poll
 
 LIMIT = 5
 
@@ -145,11 +147,9 @@ PROBES = ("api-write", "own-cart", "pod-service")
 LOST_WRITES = requirements.writes(WritesCheck(100, (7, 8, 9), (), 0, 0))
 
 
-def make_doubts(chance: random.Random) -> list[RunDoubt]:
-    scopes = [None, frozenset[str](), *(frozenset([probe]) for probe in PROBES)]
-    return [
-        RunDoubt(f"doubt {number}", chance.choice(scopes)) for number in range(chance.randint(0, 2))
-    ]
+def make_doubts(chance: random.Random) -> list[Doubt]:
+    choices = [distrust("all"), prevent_pass("none"), *(distrust(name, name) for name in PROBES)]
+    return chance.choices(choices, k=chance.randint(0, 2))
 
 
 def make_limits(chance: random.Random) -> list[Requirement]:
@@ -164,12 +164,12 @@ def test_a_doubt_voids_only_what_rests_on_it(seed: int) -> None:
     chance = random.Random(seed)
     doubts, required = make_doubts(chance), make_limits(chance)
     trusted = set(PROBES).difference(
-        *(PROBES if doubt.probes is None else doubt.probes for doubt in doubts)
+        *(PROBES if doubt.text == "all" else doubt.scope for doubt in doubts)
     )
     judged = judge(Ending(), required, doubts)
     standing = tuple(item.text for item in required if not item.ok and item.text in trusted)
     assert judged.verdict == ("failed" if standing else "inconclusive" if doubts else "passed")
-    assert judged.probes == standing
+    assert tuple(item.subject for item in judged.deciding) == standing
 
 
 @seeds(100)
@@ -180,10 +180,9 @@ def test_a_proven_loss_fails_whatever_is_unknown_and_stands_first(seed: int) -> 
     )
     required = [
         *make_limits(chance),
-        *chance.choice([[], [requirements.awake([(9, 5)])]]),
         LOST_WRITES,
     ]
-    judged = judge(ending, required, make_doubts(chance))
+    judged = judge(ending, required, [*make_doubts(chance), *chance.choice([[], [ASLEEP]])])
     assert judged.verdict == "failed"
     assert judged.reason.startswith(f"not met: {LOST_WRITES.text}: 100 acknowledged, 3 lost")
 

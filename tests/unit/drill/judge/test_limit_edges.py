@@ -7,17 +7,11 @@ import pytest
 
 from kubedrill.drill.judge import limits, requirements
 from kubedrill.drill.judge.findings import failovers
-from kubedrill.drill.judge.limits import (
-    DOWNTIME,
-    FAILURES,
-    RECOVERY_TIME,
-    Doubt,
-    RequestLimit,
-    Sampling,
-)
+from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, RECOVERY_TIME, RequestLimit, Sampling
 from kubedrill.drill.judge.measurement import Measurement
 from kubedrill.drill.judge.quorum import Explanation
 from kubedrill.drill.judge.writes import WritesCheck
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.run import (
     EndpointRecord,
     Failover,
@@ -45,13 +39,13 @@ def send(failed: range = range(0), skipped: range = range(0)) -> list[Sample]:
 @pytest.mark.parametrize(("skipped", "cause"), [(range(40, 59), "busy"), (range(40, 60), "other")])
 def test_a_busy_host_delays_requests_but_does_not_end_them(skipped: range, cause: str) -> None:
     result = limits.judge_limit(RequestLimit(DOWNTIME, 5), send(skipped=skipped), MINUTE)
-    assert (result.state, result.doubt, result.cause) == ("undecided", Doubt.LATE, cause)
+    assert (result.state, result.doubt, result.cause) == ("undecided", DoubtKind.LATE, cause)
 
 
 def test_a_recovery_without_requests_has_no_bounds() -> None:
     limit = RequestLimit(RECOVERY_TIME, 5, (70, 80))
     result = limits.judge_limit(limit, send(), MINUTE)
-    assert (result.limit, result.doubt) == (limit, Doubt.FEW)
+    assert (result.limit, result.doubt) == (limit, DoubtKind.FEW)
     assert result.figure == Measurement(0, 0, math.inf)
 
 
@@ -114,10 +108,6 @@ def test_a_requirement_stores_its_values_as_data() -> None:
     other = replace(dead, lane="b", refused=((1, 5),))
     together = requirements.never_together("servers", [dead, other])
     assert together.found == {"lanes": ["a", "b"], "measured": 2}
-    assert requirements.answered({"DNS": dead}).found == {"titles": ["DNS"]}
-    slept = "slept for 5.0 s, until 9 s after the start"
-    awake = requirements.awake([(9, 5), (9, 5)])
-    assert (awake.found, awake.measured) == ({"sleeps": [slept] * 2}, f"it {slept}; it {slept}")
     writes = requirements.writes(WritesCheck(9, (1, 2), (), 0, 0), Restored(1, 1))
     assert writes.found == {"acknowledged": 9, "lost": 2}
     assert writes.measured.startswith("9 acknowledged, 2 lost")

@@ -11,9 +11,10 @@ from rehearsed import requests
 from kubedrill.cluster.host.cpu import CpuTime
 from kubedrill.drill.judge import limits, quorum
 from kubedrill.drill.judge.limits import DOWNTIME, RequestLimit
-from kubedrill.drill.judge.load import ADVICE, HostLoad, LoadLog, Wait
+from kubedrill.drill.judge.load import ADVICE, HostLoad, LoadLog
 from kubedrill.drill.judge.measurement import Measurement, find_largest
 from kubedrill.drill.judge.quorum import Explanation, MemberStop
+from kubedrill.drill.results.doubts import DoubtKind, Wait
 from kubedrill.drill.results.run import ProbeInfo
 from kubedrill.drill.run.sampling import wait_log
 
@@ -65,8 +66,8 @@ def test_the_largest_of_some_figures_has_the_largest_bounds() -> None:
 def test_the_excuse_names_who_took_the_cores(log: LoadLog, overload: str, words: str) -> None:
     excuse = HostLoad(log).excuse(Wait(10, 20))
     assert (excuse.cause, excuse.overload) == ("busy", overload)
-    assert words in excuse.reason
-    assert ("other programs" in excuse.reason + ADVICE[overload]) == (overload == "others")
+    assert words in excuse.text
+    assert ("other programs" in excuse.text + ADVICE[overload]) == (overload == "others")
 
 
 def test_a_request_that_earlier_load_excuses_blames_that_load() -> None:
@@ -96,13 +97,15 @@ def test_each_second_has_its_own_load() -> None:
     assert [load.measure_wait(window) for window in ((0, 15), (20, 30), (24, 26))] == pytest.approx(
         [0, 7, 1.4]
     )
-    assert [load.blame([window]).overload for window in ((10, 20), (20, 30))] == ["nodes", "others"]
+    assert [
+        load.blame(DoubtKind.STARVED, [window]).overload for window in ((10, 20), (20, 30))
+    ] == ["nodes", "others"]
 
 
 def test_free_cores_excuse_nothing_and_slow_nodes_any_delay() -> None:
     assert HostLoad(LoadLog(cpu(idle=16))).excuse(Wait(10, 20)) is None
     excuse = HostLoad(LoadLog(slowdown=2)).excuse(Wait(10, 20))
-    assert (excuse.cause, "2 times slower" in excuse.reason) == ("other", True)
+    assert (excuse.cause, "2 times slower" in excuse.text) == ("other", True)
 
 
 @pytest.mark.parametrize(

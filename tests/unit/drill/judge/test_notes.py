@@ -5,6 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from made_doubts import break_off
 
 from kubedrill.cli.drill_summary import format_summary
 from kubedrill.drill.judge.verdict import Ending, judge
@@ -15,7 +16,7 @@ from kubedrill.drill.results.run import Gap, ProbeFigures, ProbeInfo, Requiremen
 from kubedrill.drill.results.run_files import load, save
 
 SUMMARY = "17 of 60, longest outage 2.50 s"
-QUOTING_ERROR = Ending("timed out: etcd is never down", untrustworthy=True)
+QUOTING_ERROR = break_off("timed out: etcd is never down")
 
 
 def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> Run:
@@ -74,7 +75,8 @@ def missed_limit(ending: Ending) -> Run:
     limit = Requirement("never down", "2.50 s", False, {"kind": "gap", "lane": "service"})
     judged = judge(ending, [limit], [])
     run = replace(passed("service"), requirements=(limit,), verdict=judged.verdict)
-    return replace(run, bare_reason=judged.reason, lanes_in_reason=judged.probes)
+    probes = tuple(item.subject for item in judged.deciding if item.is_on_probe)
+    return replace(run, bare_reason=judged.reason, lanes_in_reason=probes)
 
 
 def test_a_lane_that_the_reason_names_gets_no_note() -> None:

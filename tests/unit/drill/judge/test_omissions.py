@@ -7,29 +7,27 @@ from pathlib import Path
 import pytest
 import report_demo
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import lost_settings, omissions
 from kubedrill.drill.judge.findings.omissions import DrillClaim
 from kubedrill.drill.judge.verdict import Ending, judge
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.stored import RunContext
 from kubedrill.drill.results import run_files
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import Requirement, Run
 
-OIDC = RunOmission("edit", "kube-apiserver:oidc-issuer-url", "an upgrade drops --oidc-issuer-url")
-KUBELETS = RunOmission("unread-kubelets", "unread:kubelets", "the kubelets' settings were not read")
-SSH = RunOmission("connection", "10.20.0.11:22", "the firewall blocked 10.20.0.11:22")
-IPVS = RunOmission("setting", "", "left out KubeProxyConfiguration.mode")
-BALANCER = RunOmission("load-balancer", "load-balancer", "production has none")
-NTP = RunOmission("node-traffic", "", "the firewall blocked a node's 10.0.0.1:123")
+OIDC = Doubt("edit", "an upgrade drops --oidc-issuer-url", "kube-apiserver:oidc-issuer-url")
+KUBELETS = Doubt("unread-kubelets", "the kubelets' settings were not read", "unread:kubelets")
+SSH = Doubt("connection", "the firewall blocked 10.20.0.11:22", "10.20.0.11:22")
+IPVS = Doubt("setting", "left out KubeProxyConfiguration.mode")
+BALANCER = Doubt("load-balancer", "production has none", "load-balancer")
+NTP = Doubt("node-traffic", "the firewall blocked a node's 10.0.0.1:123")
 
 
-def judged(
-    claim: DrillClaim | None, items: Sequence[RunOmission], accepted: Sequence[str] = ()
-) -> Run:
-    weighed = omissions.list_requirements(items, [claim] if claim else [])
+def judged(claim: DrillClaim | None, items: Sequence[Doubt], accepted: Sequence[str] = ()) -> Run:
+    weighed = omissions.rate(items, [claim] if claim else [])
     requirements = [Requirement("the cluster is whole", "it is", True)]
-    requirements += [omissions.accept(item, accepted) for item in weighed]
+    requirements += omissions.list_requirements(weighed, accepted)
     result = judge(Ending(), requirements, [])
     run, _ = report_demo.measured({})
     return replace(
@@ -37,7 +35,7 @@ def judged(
         verdict=result.verdict,
         bare_reason=result.reason,
         cause=result.cause,
-        by_requirements=result.by_requirements,
+        by_requirements=bool(result.deciding),
         requirements=tuple(requirements),
         recorded=replace(run.recorded, omissions=tuple(items), summary="all went well"),
     )
@@ -53,15 +51,15 @@ def judged(
         (None, NTP, "passed"),
         (None, OIDC, "passed"),
         (None, KUBELETS, "passed"),
-        (None, RunOmission("unread", "unread:kubeadm-config", "forbidden"), "inconclusive"),
-        (None, RunOmission("untested", "anything", "of no exempt kind"), "inconclusive"),
-        (None, RunOmission("added-nodes", "added-workers", "two more"), "inconclusive"),
-        (None, RunOmission("harm", "lower-revision", "stale caches"), "failed"),
+        (None, Doubt("unread", "forbidden", "unread:kubeadm-config"), "inconclusive"),
+        (None, Doubt("untested", "of no exempt kind", "anything"), "inconclusive"),
+        (None, Doubt("added-nodes", "two more", "added-workers"), "inconclusive"),
+        (None, Doubt("harm", "stale caches", "lower-revision"), "failed"),
         (None, BALANCER, "passed"),
         (DrillClaim.CONTROL_PLANE, BALANCER, "inconclusive"),
     ],
 )
-def test_the_claim_decides(claim: DrillClaim | None, omission: RunOmission, verdict: str) -> None:
+def test_the_claim_decides(claim: DrillClaim | None, omission: Doubt, verdict: str) -> None:
     assert judged(claim, [omission]).verdict == verdict
 
 
@@ -88,17 +86,12 @@ def test_an_accepted_omission_says_so() -> None:
     ("items", "hint"),
     [([KUBELETS], ""), ([KUBELETS, OIDC], f"; did you mean '{OIDC.name}'?")],
 )
-def test_a_name_that_accepts_nothing_gets_a_note(items: list[RunOmission], hint: str) -> None:
+def test_a_name_that_accepts_nothing_gets_a_note(items: list[Doubt], hint: str) -> None:
     names = [KUBELETS.name, "kube-apiserver:oidc-url"]
     run = judged(DrillClaim.UPGRADE, items, names)
     assert omissions.describe_unused(names, run.requirements) == [
         f"--accept {names[1]} had no effect: the verdict rests on nothing of that name{hint}"
     ]
-
-
-def test_no_other_requirement_can_be_accepted() -> None:
-    missed = Requirement("etcd keeps its quorum", "no", False, {"kind": "quorum", "name": "x"})
-    assert omissions.accept(missed, ["x"]) == missed
 
 
 def test_the_cure_comes_before_the_flag() -> None:

@@ -85,7 +85,7 @@ def run_of(
         faults=(FaultSpan("kill node", "worker-1", "", 10, 56),),
         phases=(Phase("fault", 10, 55), Phase("heal", 55, 56)),
         requirements=required,
-        by_requirements=judged.by_requirements,
+        by_requirements=bool(judged.deciding),
         recorded=replace(run.recorded, summary=summary),
     )
     return recoveries.add_to_run(run, {lane.name: samples})

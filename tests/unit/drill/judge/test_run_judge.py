@@ -6,26 +6,30 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from made_doubts import distrust, prevent_pass
 from seeds import seeds
 
+from kubedrill.cluster.firewall.blocked_targets import BlockedTarget
 from kubedrill.drill.judge import outages
 from kubedrill.drill.judge.failures import REFUSED
 from kubedrill.drill.judge.limits import DOWNTIME, RequestLimit
-from kubedrill.drill.judge.load import HostLoad, LoadLog, Wait
+from kubedrill.drill.judge.load import HostLoad, LoadLog
+from kubedrill.drill.judge.measurements import Measurements, ProbeConditions
 from kubedrill.drill.judge.quorum import Explanation
-from kubedrill.drill.judge.record import CheckedDemand, LimitDemand, Measurements, RunRecord
+from kubedrill.drill.judge.record import CheckedDemand, LimitDemand, RunRecord
 from kubedrill.drill.judge.requirements import missed_expectation
 from kubedrill.drill.judge.run_judge import judge_run
-from kubedrill.drill.judge.verdict import Ending, Inconclusive, RunDoubt, Unmet
+from kubedrill.drill.judge.verdict import Ending, Inconclusive, Unmet
+from kubedrill.drill.results.doubts import Wait
 from kubedrill.drill.results.observed import ClusterHistory, ObservedPod, StateChange, StateSpan
 from kubedrill.drill.results.run import ClusterEvent, ProbeInfo, Requirement, Run, Sample, Window
 from kubedrill.drill.run import record_files
 
 WEB = ProbeInfo("own-web", "web", 0.1, "service", "new")
-RUN = Run("drain", "", "passed", "", "", 60, {}, "", "")
+RUN = Run("drain", "", "passed", "", "", 60, {}, "", "", lanes=(WEB,))
 STARVED = HostLoad(LoadLog(waits=[(0, 0), (60, 60)]))
 MET = CheckedDemand(Requirement("no write is lost", "0 lost", True))
-BLOCKED = RunDoubt("the firewall blocked a server", frozenset([WEB.name]), is_on_cause=True)
+BLOCKED = (BlockedTarget("db.example", 5432, 0),)
 NO_VOLUME = "MountVolume.SetUp failed: hostPath type check failed: /run/kiosk is not a directory"
 
 
@@ -53,7 +57,7 @@ def give_up(wait: Wait) -> RunRecord:
     ("load", "verdict", "cause"), [(HostLoad(), "failed", ""), (STARVED, "inconclusive", "busy")]
 )
 def test_the_same_record_is_judged_by_the_load(load: HostLoad, verdict: str, cause: str) -> None:
-    run = judge_run(RUN, give_up(Wait(10, 50)), measure(load=load)).run
+    run = judge_run(RUN, give_up(Wait(10, 50)), measure(load=load))
     assert (run.verdict, run.cause) == (verdict, cause)
     assert run.bare_reason.startswith("it never came back")
     assert [item.ok for item in run.requirements] == [False]
@@ -79,7 +83,7 @@ def test_busy_cores_do_not_excuse_a_volume_that_cannot_be_mounted(
         history=ClusterHistory(changes=(StateChange(ready_at, "pod-ready", f"shop/{pod}"),)),
     )
     record = give_up(Wait(10, 50, workloads=("shop/kiosk",)))
-    assert judge_run(RUN, record, measured).run.verdict == verdict
+    assert judge_run(RUN, record, measured).verdict == verdict
 
 
 def observe(*pods: ObservedPod) -> ClusterHistory:
@@ -108,7 +112,7 @@ def test_the_firewall_does_not_excuse_the_loss_of_the_only_pod(
 ) -> None:
     record = RunRecord((LimitDemand(WEB.name, RequestLimit(DOWNTIME, 3)),), blocked=BLOCKED)
     measured = measure(down, history=history)
-    assert judge_run(RUN, record, measured).run.verdict == verdict
+    assert judge_run(RUN, record, measured).verdict == verdict
 
 
 def test_an_excused_wait_leaves_the_loss_of_the_only_pod_a_failure() -> None:
@@ -117,23 +121,23 @@ def test_an_excused_wait_leaves_the_loss_of_the_only_pod_a_failure() -> None:
     record = replace(record, demands=(*record.demands, limit))
     for history, verdict in ((observe(EVICTED, LATE), "failed"), (observe(), "inconclusive")):
         measured = measure((11, 20), load=STARVED, history=history)
-        assert judge_run(RUN, record, measured).run.verdict == verdict
+        assert judge_run(RUN, record, measured).verdict == verdict
 
 
 @pytest.mark.parametrize(("load", "verdict"), [(HostLoad(), "passed"), (STARVED, "inconclusive")])
 def test_a_drill_that_catches_its_timeout_does_not_pass_on_load(
     load: HostLoad, verdict: str
 ) -> None:
-    record = RunRecord((MET,), survived=(RunDoubt("no pod starts", wait=Wait(10, 20)),))
-    assert judge_run(RUN, record, measure(load=load)).run.verdict == verdict
+    record = RunRecord((MET,), survived=(distrust("no pod starts", wait=Wait(10, 20)),))
+    assert judge_run(RUN, record, measure(load=load)).verdict == verdict
 
 
 @pytest.mark.parametrize(("load", "cause"), [(HostLoad(), "other"), (STARVED, "busy")])
 def test_a_cluster_that_is_unhealthy_afterwards_may_only_be_slow(
     load: HostLoad, cause: str
 ) -> None:
-    record = RunRecord((MET,), doubts=(RunDoubt.of_pass("unhealthy", Wait(50, 60)),))
-    run = judge_run(RUN, record, measure(load=load)).run
+    record = RunRecord((MET,), doubts=(prevent_pass("unhealthy", Wait(50, 60)),))
+    run = judge_run(RUN, record, measure(load=load))
     assert (run.verdict, run.cause, run.bare_reason.count("unhealthy")) == (
         "inconclusive",
         cause,
@@ -153,14 +157,22 @@ def make_record(dice: random.Random) -> RunRecord:
         MET,
         CheckedDemand(Requirement("it is back", "30 s", False), (wait,)),
         LimitDemand(WEB.name, RequestLimit(DOWNTIME, dice.choice([0, 30]), (5, math.inf))),
-        LimitDemand(WEB.name, RequestLimit(DOWNTIME, 5), traced=(Explanation(0, math.inf),)),
+        LimitDemand(
+            WEB.name,
+            RequestLimit(DOWNTIME, 5),
+            conditions=ProbeConditions((Explanation(0, math.inf),)),
+        ),
     ]
-    endings = [Ending(), Ending("no pod", wait=wait), Ending("no undo", wait=wait).without_blame()]
+    endings = [
+        Ending(),
+        Ending("no pod", wait=wait),
+        Ending(wait=wait).with_doubt(distrust("no undo")),
+    ]
     return RunRecord(
         tuple(dice.sample(demands, dice.randint(0, 3))),
         dice.choice(endings),
-        doubts=dice.choice([(), (RunDoubt("noise"),), (RunDoubt.of_pass("unhealthy", wait),)]),
-        blocked=dice.choice([None, BLOCKED]),
+        doubts=dice.choice([(), (distrust("noise"),), (prevent_pass("unhealthy", wait),)]),
+        blocked=dice.choice([(), BLOCKED]),
     )
 
 
@@ -171,9 +183,9 @@ def test_load_neither_passes_nor_fails_a_run_and_a_saved_record_is_whole(
     dice = random.Random(seed)
     record = make_record(dice)
     measured = measure(dice.choice([(0, 0), (11, 20)]))
-    idle_run = judge_run(RUN, record, measured).run
-    busy_run = judge_run(RUN, record, replace(measured, load=STARVED)).run
+    idle_run = judge_run(RUN, record, measured)
+    busy_run = judge_run(RUN, record, replace(measured, load=STARVED))
     assert busy_run.verdict in (idle_run.verdict, "inconclusive")
-    assert judge_run(idle_run, record, measured).run == idle_run
+    assert judge_run(idle_run, record, measured) == idle_run
     record_files.save(record, STARVED, tmp_path)
     assert record_files.read_record(tmp_path) == record

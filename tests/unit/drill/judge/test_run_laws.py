@@ -8,14 +8,15 @@ from itertools import combinations
 import pytest
 import rehearsed
 import run_world
+from made_doubts import break_off, distrust, prevent_pass
 from run_world import KUBELET, World, docker_gone
 from seeds import seeds
 
-from kubedrill.apps.rehearsal.judge import verdict as rehearsal_verdict
 from kubedrill.drill.judge import requirements as rules
-from kubedrill.drill.judge.verdict import Ending, Inconclusive, RunDoubt, Unmet, judge
+from kubedrill.drill.judge.verdict import Ending, Inconclusive, Unmet, judge
 from kubedrill.drill.judge.words import sentences
 from kubedrill.drill.report.summary import limit_table
+from kubedrill.drill.results.doubts import NOTHING
 from kubedrill.drill.results.run import Requirement
 from kubedrill.drill.run import rejudge, workload
 from kubedrill.drill.run.lab import Lab
@@ -87,12 +88,12 @@ def make_requirement(dice: random.Random, number: int) -> Requirement:
 def test_a_worse_outcome_never_gets_a_milder_verdict(seed: int) -> None:
     dice = random.Random(seed)
     requirements = [make_requirement(dice, number) for number in range(dice.randint(1, 3))]
-    doubts = dice.choice([[], [RunDoubt("noise", frozenset(["pod-dns"]))], [RunDoubt("unsound")]])
+    doubts = dice.choice([[], [distrust("noise", "pod-dns")], [distrust("unsound")]])
     before = judge(Ending(), requirements, doubts)
     lost = Requirement("no write is lost", "2 lost", False, proven=True)
-    late_error = Ending("the undo is late", untrustworthy=True, cause="busy", spoils="nothing")
+    late_error = break_off("the undo is late", NOTHING)
     for after in (
-        judge(Ending(), requirements, [*doubts, RunDoubt.of_pass("unhealthy")]),
+        judge(Ending(), requirements, [*doubts, prevent_pass("unhealthy")]),
         judge(late_error, requirements, doubts),
         judge(Ending(), [*requirements, lost], doubts),
     ):
@@ -106,8 +107,8 @@ def test_a_worse_outcome_never_gets_a_milder_verdict(seed: int) -> None:
     ("failed_requests", "ending", "pass_doubts", "verdict"),
     [
         (range(200, 300), Ending(), ("unhealthy",), "failed"),
-        (range(200, 300), Ending("unhealthy", True, spoils="nothing"), ("unhealthy",), "failed"),
-        (range(200, 300), Ending("broke off", True), ("unhealthy",), "inconclusive"),
+        (range(200, 300), break_off("unhealthy", NOTHING), ("unhealthy",), "failed"),
+        (range(200, 300), break_off("broke off"), ("unhealthy",), "inconclusive"),
         (range(200, 300), Ending(), (), "inconclusive"),
         ((), Ending("unhealthy or not, the Job failed"), ("unhealthy",), "failed"),
         ((), Ending(), ("unhealthy",), "inconclusive"),
@@ -116,14 +117,9 @@ def test_a_worse_outcome_never_gets_a_milder_verdict(seed: int) -> None:
 def test_a_rehearsal_keeps_its_failure_unless_its_samples_are_in_doubt(
     failed_requests: range, ending: Ending, pass_doubts: tuple[str, ...], verdict: str
 ) -> None:
-    rows = {rehearsed.CART: rehearsed.requests(failed_requests)}
-    evidence = replace(
-        rehearsed.evidence_of(rows, rehearsed.event("rollout")),
-        ending=ending,
-        doubts=("unhealthy",),
-        pass_doubts=pass_doubts,
-    )
-    run = rehearsal_verdict.judge(rehearsed.measured(rows), rehearsed.by_lane(rows), evidence)
+    doubt = prevent_pass("unhealthy") if pass_doubts else distrust("unhealthy")
+    samples = rehearsed.requests(failed_requests)
+    run = rehearsed.judge(samples, rehearsed.event("rollout"), ending=ending, doubts=(doubt,))
     assert run.verdict == verdict
     assert "unhealthy" in run.reason or "broke off" in run.reason
 

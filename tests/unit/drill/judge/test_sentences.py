@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from drill_limits import require, require_downtime
+from made_doubts import break_off
 from rehearsed import HIT, event, judge, requests
 
 from kubedrill.drill.judge import outages, requirements
@@ -43,7 +44,7 @@ def run_of(
         outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
     )
     run = Run("drain", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ending.error)
-    run = replace(run, by_requirements=judged.by_requirements)
+    run = replace(run, by_requirements=bool(judged.deciding))
     return notes.note_failed_requests(
         replace(run, lanes=tuple(samples), figures=figures, requirements=required)
     )
@@ -164,7 +165,7 @@ def test_the_timeout_of_an_older_run_is_shown_as_it_was_stored() -> None:
 
 def test_a_precondition_does_not_read_as_a_fact() -> None:
     reason = "CoreDNS has several pods: 1"
-    run = run_of({}, ending=Ending(reason, untrustworthy=True))
+    run = run_of({}, ending=break_off(reason))
     run = replace(run, lacks_precondition=True)
     assert sentences.headline(run) == f"INCONCLUSIVE: this precondition does not hold: {reason}"
 
@@ -173,7 +174,7 @@ def test_a_rollback_that_inherits_an_outage_says_so() -> None:
     run = judge(requests(range(50, 160)), event("rollback", HIT))
     down = "shop/cart was down for 6.0 s during rollback"
     assert sentences.headline(run) == f"FAILED: {down} (allowed: 0 s); 60 refused"
-    assert run.rehearsal.cells[0].causes[0].endswith("fix the release first")
+    assert run.table.cells[0].causes[0].endswith("fix the release first")
 
 
 @pytest.mark.parametrize(

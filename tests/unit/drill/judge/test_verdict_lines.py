@@ -80,7 +80,7 @@ def test_a_later_drill_on_controllers_explains_the_verdict(verdict: str, saw: st
     run = replace(
         PASSED,
         verdict=verdict,
-        rehearsal=replace(PASSED.rehearsal, later_controllers={"one": items, "two": items}),
+        table=replace(PASSED.table, later_controllers={"one": items, "two": items}),
     )
     assert sentences.describe_verdict(run) == f"in one, expected: the pod runs; saw: {saw}"
     assert sentences.list_details(run) == [f"also: in two, expected: the pod runs; saw: {saw}"]

@@ -11,7 +11,6 @@ from drill_limits import require, require_no_failure
 from recordings import RECORDINGS
 from report_demo import WEB
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge import quorum, requirements
 from kubedrill.drill.judge.findings import controllers, flaws, lost_settings, omissions
 from kubedrill.drill.judge.limits import (
@@ -27,6 +26,7 @@ from kubedrill.drill.report import writer
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.model import RunSummary
 from kubedrill.drill.report.summary.stored import RunContext
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import DrillRecord, Expectation, FaultSpan, Requirement, Run
 from kubedrill.drill.run import rejudge
 from kubedrill.drill.run.output import summary_screen
@@ -58,7 +58,7 @@ MISSED = {
     "quorum": Requirement("etcd keeps its quorum", "", False, {"kind": quorum.LOSS_KIND}),
     "flaws": flaws.require_none("all is sound", [flaws.Flaw("no backup", "make one")], ""),
     "settings": lost_settings.require_none(["--v"], 3),
-    "omission": omissions.list_requirements([RunOmission("harm", "job", "it failed")], ())[0],
+    "omission": omissions.list_requirements([Doubt("harm", "it failed", "job")], ())[0],
     "restarts": controllers.as_requirement(controllers.RestartCount("shop/operator", 3, 0)),
     "a wait": requirements.missed_expectation("it never came back", NEVER_BACK),
     "an error": requirements.missed_expectation("the drain failed"),

@@ -295,11 +295,11 @@ class TestBefore:
         previous = report_demo.rehearsed()[0]
         fixed = replace(
             previous,
-            rehearsal=replace(
-                previous.rehearsal,
+            table=replace(
+                previous.table,
                 cells=(
-                    previous.rehearsal.cells[0],
-                    replace(previous.rehearsal.cells[0], event="drain"),
+                    previous.table.cells[0],
+                    replace(previous.table.cells[0], event="drain"),
                 ),
             ),
         )

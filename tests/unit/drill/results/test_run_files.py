@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.parts import NodePart
 from kubedrill.drill.results import run_files
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import (
     AddressHolder,
     Cell,
@@ -23,13 +23,13 @@ from kubedrill.drill.results.run import (
     Phase,
     ProbeFigures,
     ProbeInfo,
-    RehearsalRecord,
     Requirement,
     Run,
     RunInvocation,
     RunSoftware,
     SearchRecord,
     Step,
+    TableRecord,
 )
 
 BARE = Run("drain", "Drain", "passed", "all met", "2026-01-01", 9.5, {"workers": 2}, "v1.34", "pc")
@@ -48,6 +48,7 @@ FULL = replace(
     targets={"worker-1": "runs the pod"},
     facts={"runbook": "patch.yml"},
     cause="busy",
+    doubt="starved",
     overload="others",
     lanes_in_reason=("api",),
     by_requirements=True,
@@ -59,7 +60,7 @@ FULL = replace(
         (DrillFigure("kill", "restarts", 2),),
         {"web": {"worker-1": 2}},
         (Phase("Reboot", 1, 2),),
-        (RunOmission("edit", "sysctl", "is missing"),),
+        (Doubt("edit", "is missing", "sysctl"),),
         (Expectation("it is back", 10, 2.5),),
         is_users=True,
         cuts=CutRecord("Drain", "worker-1", ("Uncordon",), ("Drain@worker-1",)),
@@ -70,7 +71,7 @@ FULL = replace(
     endpoint=EndpointRecord(
         "kube-vip", (AddressHolder("worker-1", 0, 1),), (Failover("Kill", "then", (1.5,)),)
     ),
-    rehearsal=RehearsalRecord(
+    table=TableRecord(
         (Cell("web", "drain", "failed"),),
         (Cell("web", "drain", "ok"),),
         True,

@@ -11,7 +11,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from kubedrill.apps.rehearsal import evidence
 from kubedrill.apps.rehearsal.plan.given_limits import read_baseline
 from kubedrill.cli.commands import matrix_night
 from kubedrill.cluster.config.differences import list_differences
@@ -21,13 +20,13 @@ from kubedrill.cluster.loading.spec_loader import load
 from kubedrill.cluster.nodes import record
 from kubedrill.cluster.nodes.docker.storage.checkpoints import INDEX, DockerCheckpoints
 from kubedrill.cluster.nodes.vagrant import spec as vm_spec
-from kubedrill.cluster.twin.running import omissions
 from kubedrill.cluster.twin.saved import twin_directory
 from kubedrill.drill.faults.undo import older_entries
 from kubedrill.drill.faults.undo.journal import Entry
 from kubedrill.drill.report.page import render
 from kubedrill.drill.results import history, nights, old_reports, run_files
-from kubedrill.drill.run import rejudge
+from kubedrill.drill.run import record_files, rejudge
+from kubedrill.drill.run.twins import omissions
 from kubedrill.learn.course import exam, study
 from kubedrill.system import paths, shell
 from kubedrill.system.formats import NewerFormat
@@ -211,17 +210,17 @@ NEWER_INDEX = {"kubedrill.cluster": "lab", INDEX: NEWER}
     [
         run_files.load,
         read_baseline,
-        evidence.load,
+        record_files.read_record,
         lambda directory: study.read_state(directory / "report.json", dict),
         lambda _: Entry.from_json(NEWER),
         lambda _: record.read({"format": "99"}, "lab"),
         lambda _: vm_spec.from_json(NEWER, "lab"),
         lambda _: open_checkpoints({"index": NEWER_INDEX}).put_back("lab", "clean"),
     ],
-    ids=["run", "baseline", "rehearsal", "course", "journal", "cluster", "VMs", "checkpoint"],
+    ids=["run", "baseline", "record", "course", "journal", "cluster", "VMs", "checkpoint"],
 )
 def test_a_newer_format_is_refused(read: Callable[[Path], object], tmp_path: Path) -> None:
-    for name in (run_files.FILE, evidence.FILE):
+    for name in (run_files.FILE, record_files.RECORD_FILE):
         (tmp_path / name).write_text(NEWER)
     with pytest.raises(NewerFormat, match=r"a newer kubedrill wrote .*: it has format 99"):
         read(tmp_path)

@@ -46,7 +46,7 @@ def test_nothing_waits_for_a_cluster_that_the_drill_has_found_broken(
         lab.api.events = refuse_events
         lab.monitor.await_proven_recoveries = lambda: world.did.append("await recoveries")
         flawed = require_none("etcd runs", [Flaw("no", "start it")], "")
-        lab.internal.add_requirement(
+        lab.record.add_requirement(
             replace(flawed, rule={"kind": kind}, undecided=undecided, proven=False)
         )
         if verifies:
@@ -63,7 +63,7 @@ def test_nothing_waits_for_a_cluster_that_the_drill_has_found_broken(
 def test_any_other_cluster_gets_time_to_recover(world: World, requirement: Requirement) -> None:
     def body(lab: Lab) -> None:
         lab.baseline(0)
-        lab.internal.add_requirement(requirement)
+        lab.record.add_requirement(requirement)
 
     world.run(body)
     assert {"look", "fetch"} <= set(world.did)
@@ -73,7 +73,7 @@ def test_any_other_cluster_gets_time_to_recover(world: World, requirement: Requi
 def test_a_failed_task_comes_before_what_followed(world: World, breaks_off: bool) -> None:
     def body(lab: Lab) -> None:
         lab.baseline(0)
-        lab.internal.add_requirement(FAILED_TASK)
+        lab.record.add_requirement(FAILED_TASK)
         world.healthy = False
         if breaks_off:
             raise KubedrillError("no API")
@@ -99,12 +99,12 @@ def test_a_miss_comes_before_the_expectation_that_ended_the_drill(world: World) 
 def test_a_lost_quorum_comes_before_the_damage_and_has_its_advice(world: World) -> None:
     def body(lab: Lab) -> None:
         lab.baseline(0)
-        lab.internal.add_requirement(
+        lab.record.add_requirement(
             require_none("it is whole", [Flaw("a is cordoned", "uncordon")], "")
         )
         down = (StateSpan(0, 1, "up"), StateSpan(1, 9, "down"), StateSpan(9, 20, "up"))
         members = {"a": down, "b": down, "c": (StateSpan(0, 20, "up"),)}
-        lab.internal.add_requirement(quorum.require_kept(ClusterHistory(members=members)))
+        lab.record.add_requirement(quorum.require_kept(ClusterHistory(members=members)))
 
     run, directory = world.run(body)
     summary = compose.summarize(run, stored.read(run, directory))
@@ -120,7 +120,7 @@ def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary
         lab.baseline(0)
         todo = [ClusterHint("see why: kubedrill exec a"), "or test it: kubedrill scenario drain"]
         lab.require("etcd runs", False, str(KubedrillError("no", todo=todo)))
-        lab.internal.add_requirement(Requirement("no write is lost", "2 lost", False, proven=True))
+        lab.record.add_requirement(Requirement("no write is lost", "2 lost", False, proven=True))
         with lab.fault(KUBELET):
             world.broken = run_world.docker_gone
 

@@ -46,12 +46,12 @@ def lab(cluster: SimpleNamespace) -> SimpleNamespace:
     lab = SimpleNamespace(
         cluster=cluster, shared=False, api=api, read=lambda read: read(), assume_true=assume_true
     )
-    lab.internal = SimpleNamespace(services=SimpleNamespace(is_rehearsal=False))
+    lab.services = SimpleNamespace(is_data_expendable=False)
     return lab
 
 
 def test_a_rehearsal_may_evict_its_own_application_from_workers(lab: SimpleNamespace) -> None:
-    lab.internal.services.is_rehearsal = True
+    lab.services.is_data_expendable = True
     lab.cluster.worker.role = "worker"
     bystanders.assume_drainable(lab, WORKER)
     bystanders.assume_killable(lab, WORKER, 301)

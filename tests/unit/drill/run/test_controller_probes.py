@@ -122,7 +122,7 @@ def test_a_worker_that_was_not_ready_meanwhile_fails_it(
 def test_a_deaf_watch_is_reported(world: World, seconds: float, notes: list[str]) -> None:
     deaf_for(world, seconds)
     ControllerProbes(world.lab).explain("so it goes")
-    assert world.lab.internal.notes[1:] == notes
+    assert world.lab.record.notes[1:] == notes
 
 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:

@@ -40,10 +40,10 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> DiskLab:
     disk_check.etcd_metrics.read.return_value = EtcdMetrics(100, 1, 1000, 1, 1)
     disk_check.targets.lease_holder.return_value.node = NODE
     disk_check.baseline.create_api_clients.return_value = {NODE: None}
-    lab = DiskLab(internal=MagicMock(readings=[]), node=MagicMock())
+    lab = DiskLab(record=MagicMock(readings=[]), node=MagicMock())
     lab.cluster.slowdown, lab.cluster.limit = 1, float
     lab.control_planes = lambda: [SimpleNamespace(name=NODE, address="192.0.2.11")]
-    lab.internal.expect_quietly.side_effect = TimedOut("it stays ready")
+    lab.poll.side_effect = TimedOut("it stays ready")
     lab.node.return_value.run.return_value.stdout = "100"
     return lab
 

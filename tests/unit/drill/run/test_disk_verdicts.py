@@ -116,7 +116,7 @@ class SlowDiskLab:
         self.watched_seconds: list[float] = []
         self.doubts: list[str] = []
         self.readings: list[DrillFigure] = []
-        self.internal = self
+        self.record = self
 
     def answer(self, node: FakeNode, call: Call) -> Result:
         assert call.timeout, "a command on a node with a slow disk may hang"
@@ -160,7 +160,7 @@ class SlowDiskLab:
         if not holds:
             raise Unmet(f"{what}: {seen}")
 
-    def expect_quietly(self, read: Callable, check: Callable, *, within: float) -> None:
+    def poll(self, read: Callable, check: Callable, *, within: float) -> None:
         self.watched_seconds.append(within * self.slowdown)
         holds, seen = check(read())
         if not holds:

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from kubedrill.cli.drill_runs.request import DrillRequest
-from kubedrill.cluster.twin.running import shape
 from kubedrill.drill.run import Scenario, extension
 from kubedrill.drill.run.fitting import new_cluster
+from kubedrill.drill.run.twins import shape
 from kubedrill.drill.run.user_services.watching import Watching
 from kubedrill.system.errors import KubedrillError
 

@@ -11,14 +11,16 @@ import pytest
 
 from kubedrill.drill.judge import causes, outages, requirements, run_judge
 from kubedrill.drill.judge.failures import REFUSED, TIMEOUT
-from kubedrill.drill.judge.limits import DOWNTIME, Doubt, RequestLimit
+from kubedrill.drill.judge.limits import DOWNTIME, RequestLimit
 from kubedrill.drill.judge.load import HostLoad, LoadLog
-from kubedrill.drill.judge.record import CheckedDemand, LimitDemand, Measurements, RunRecord
+from kubedrill.drill.judge.measurements import Measurements
+from kubedrill.drill.judge.record import CheckedDemand, LimitDemand, RunRecord
 from kubedrill.drill.judge.recoveries import Period
 from kubedrill.drill.judge.verdict import Ending
 from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.probes.write import save_found
 from kubedrill.drill.results import run_files
+from kubedrill.drill.results.doubts import DoubtKind
 from kubedrill.drill.results.observed import ClusterHistory
 from kubedrill.drill.results.run import (
     FaultSpan,
@@ -68,7 +70,7 @@ class SampledLab:
     is_without_pods: bool = False
 
     def __post_init__(self) -> None:
-        self.internal = self
+        self.record = self
         self.requirements: list[Requirement] = []
         self.demands: list[LimitDemand] = []
         self.has_probe = self.samples.__contains__
@@ -78,9 +80,12 @@ class SampledLab:
             find_probe=PROBES.__getitem__,
             list_pod_probe_names=list,
             hello_address="",
+            explain_missing_requests=lambda _: "",
             recorder=SimpleNamespace(read=ClusterHistory),
         )
-        self.limits = ProbeLimits(cast(Any, self), lambda: PERIODS, lambda _: self.is_without_pods)
+        self.limits = ProbeLimits(
+            cast(Any, self), lambda: PERIODS, lambda _: self.is_without_pods, lambda _: ""
+        )
 
     def now(self) -> float:
         return 30
@@ -140,7 +145,7 @@ def test_a_stalled_api_excuses_a_refusal_unless_there_never_was_a_pod(tmp_path: 
 
 def test_requests_are_due_from_the_first_fault_on(tmp_path: Path) -> None:
     item = SampledLab({"own-web": send()[150:]}).judge_twice("own-web", tmp_path)
-    assert (item.state, item.found["doubt"]) == ("undecided", Doubt.LATE)
+    assert (item.state, item.found["doubt"]) == ("undecided", DoubtKind.LATE)
 
 
 def test_slow_nodes_may_pause_for_longer(tmp_path: Path) -> None:
@@ -194,7 +199,7 @@ def test_a_preview_times_the_fault_or_its_undo_and_records_nothing(
     lab = SampledLab({"own-web": send((13, 14), (22, 23), failure=TIMEOUT)}, starved(0, 30))
     result = lab.limits.preview_recovery("own-web", 0.5, of_undo=of_undo)
     assert result.figure.value == pytest.approx(seconds, abs=0.06)
-    assert (result.doubt, lab.requirements) == (Doubt.BUSY, [])
+    assert (result.doubt, lab.requirements) == (DoubtKind.STARVED, [])
 
 
 def store(lab: SampledLab, directory: Path, error: str = "") -> None:

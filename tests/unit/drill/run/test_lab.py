@@ -15,6 +15,7 @@ from kubedrill.drill.faults.model import NotUndone
 from kubedrill.drill.faults.node.nodes import KillNode
 from kubedrill.drill.faults.perform import NoControlPlane
 from kubedrill.drill.faults.targets import NoTarget
+from kubedrill.drill.judge.excuses import excuse_waits
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.results.run import FaultSpan
 from kubedrill.system.errors import CommandFailed, KubedrillError, NotFound, TimedOut
@@ -83,7 +84,10 @@ class TestExpect:
         world.monitor.starve(*away)
         with pytest.raises(Unmet, match=r"last seen: 0$") as stop:
             world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
-        assert bool(world.lab.internal.ask_for_excuse(stop.value.wait)) == is_excused
+        assert (
+            bool(excuse_waits([stop.value.wait], world.lab.record.read_measurements()))
+            == is_excused
+        )
 
     @pytest.mark.parametrize(
         "error",
@@ -159,11 +163,11 @@ class TestFault:
         world.clock.time = 10
         with world.lab.fault(WORKER, role="runs a pod"):
             world.clock.sleep(9)
-        assert world.lab.internal.spans == [
+        assert world.lab.record.spans == [
             FaultSpan("stop kubelet", "worker-1", "runs a pod", 10, 22, ("lab-worker-1",))
         ]
-        assert world.lab.internal.windows() == [(10, 22)]
-        assert world.lab.internal.span() == (10, 22)
+        assert world.lab.record.windows() == [(10, 22)]
+        assert world.lab.record.span() == (10, 22)
 
     def test_the_event_log(self, world: World) -> None:
         with world.lab.fault(WORKER):
@@ -187,7 +191,7 @@ class TestFault:
         assert raised.value is error
         assert world.stopped == set()
         assert world.journal.is_empty()
-        assert [span.healed for span in world.lab.internal.spans] == [3]
+        assert [span.healed for span in world.lab.record.spans] == [3]
         assert world.narrator.phase == "heal"
 
     def test_two_faults_heal_in_reverse_order(self, world: World) -> None:
@@ -198,7 +202,7 @@ class TestFault:
             "lab-worker-2: systemctl start containerd",
             "lab-worker-1: systemctl start kubelet",
         ]
-        assert world.lab.internal.spans == [
+        assert world.lab.record.spans == [
             FaultSpan("stop kubelet", "worker-1", "", 0, 6, ("lab-worker-1",)),
             FaultSpan("stop containerd", "worker-2", "", 1, 6, ("lab-worker-2",)),
         ]
@@ -207,19 +211,19 @@ class TestFault:
         world.cannot_start("kubelet")
         with pytest.raises(HealFailed, match="Docker is gone"), world.lab.fault(WORKER):
             world.clock.sleep(5)
-        assert world.lab.internal.spans == [
+        assert world.lab.record.spans == [
             FaultSpan("stop kubelet", "worker-1", "", 0, None, ("lab-worker-1",))
         ]
         assert not world.journal.is_empty()
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
         world.clock.time = 40
-        assert world.lab.internal.windows() == [(0, 40)]
+        assert world.lab.record.windows() == [(0, 40)]
 
     def test_of_two_heals_one_fails(self, world: World) -> None:
         world.cannot_start("containerd")
         with pytest.raises(HealFailed), world.lab.fault(WORKER, OTHER):
             pass
-        assert [(span.target, span.healed) for span in world.lab.internal.spans] == [
+        assert [(span.target, span.healed) for span in world.lab.record.spans] == [
             ("worker-1", 4),
             ("worker-2", None),
         ]
@@ -242,7 +246,7 @@ class TestFault:
         with pytest.raises(FaultRefused), world.lab.fault(WORKER, OTHER):
             reached.append("the block")
         assert reached == []
-        assert world.lab.internal.spans == [
+        assert world.lab.record.spans == [
             FaultSpan("stop kubelet", "worker-1", "", 0, 3, ("lab-worker-1",))
         ]
         assert world.journal.is_empty()
@@ -251,7 +255,7 @@ class TestFault:
     def test_one_whose_heal_is_left_out_is_not_called_healed(self, world: World) -> None:
         with world.lab.fault(NotUndone(WORKER)):
             pass
-        assert world.lab.internal.spans == [
+        assert world.lab.record.spans == [
             FaultSpan("stop kubelet", "worker-1", "", 0, None, ("lab-worker-1",))
         ]
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
@@ -273,7 +277,7 @@ class TestFaultPeriod:
             world.clock.sleep(10)
             assert period.end == 14
         world.clock.sleep(50)
-        assert (period.start, period.end) == (3, 16) == world.lab.internal.span()
+        assert (period.start, period.end) == (3, 16) == world.lab.record.span()
 
     def test_it_covers_all_faults_of_its_block_and_no_later_one(self, world: World) -> None:
         with world.lab.fault(WORKER, OTHER) as period:
@@ -338,7 +342,7 @@ class TestPhases:
         world.monitor.waits.throttled = [(0, 0), (99, 99)]
         with pytest.raises(Inconclusive, match="failed on: service") as stop:
             world.lab.baseline(1)
-        excuse = world.lab.internal.ask_for_excuse(stop.value.wait)
+        excuse = excuse_waits([stop.value.wait], world.lab.record.read_measurements())
         assert (excuse and excuse.overload) == overload
 
     def test_nothing_is_sampled_before_each_api_server_is_ready(self, make: Make) -> None:
@@ -394,8 +398,8 @@ class TestPhases:
         assert (world.monitor.stops, world.narrator.phase) == (1, "verify")
 
     def test_quietly(self, world: World) -> None:
-        assert world.lab.internal.expect_quietly(lambda: 5, at_least(5), within=1) == 5
+        assert world.lab.poll(lambda: 5, at_least(5), within=1) == 5
         with pytest.raises(TimedOut, match="a settled cluster"):
-            world.lab.internal.expect_quietly(lambda: 4, at_least(5), within=3)
+            world.lab.poll(lambda: 4, at_least(5), within=3)
         assert world.clock.time == pytest.approx(3)
         assert world.messages == []

@@ -22,7 +22,7 @@ class TestCluster:
         leader = Target("lab-control-plane-1", "etcd leader", "etcdctl says so")
         assert world.lab.target(leader) is leader
         world.lab.target(Target("lab-worker-1", "runs a pod"))
-        assert world.lab.internal.targets == {
+        assert world.lab.record.targets == {
             "lab-control-plane-1": "etcd leader (etcdctl says so)",
             "lab-worker-1": "runs a pod",
         }
@@ -31,7 +31,7 @@ class TestCluster:
 
     def test_facts_are_texts(self, world: World) -> None:
         world.lab.fact("replaced after", 3.5)
-        assert world.lab.internal.facts == {"replaced after": "3.5"}
+        assert world.lab.record.facts == {"replaced after": "3.5"}
 
     def test_nodes(self, make: Make) -> None:
         lab = make(control_planes=3, workers=1).lab

@@ -52,7 +52,7 @@ def test_only_nodes_that_can_bear_a_fault_are_offered(make: Make) -> None:
     assert [one.name for one in there.workers()] == ["ip-10-0-0-2"]
     assert isinstance(there.workers()[0], RemoteNode)
     with pytest.raises(KubedrillError, match="Fargate admits no privileged pods"):
-        there.internal.cluster_nodes.node("ip-10-0-0-1").run(["true"])
+        there.fault_nodes.node("ip-10-0-0-1").run(["true"])
 
 
 def test_pods_prefer_nodes_that_can_bear_a_fault(make: Make) -> None:

@@ -111,7 +111,7 @@ def test_the_help_of_the_load_balancer_is_reported_if_there_is_one(
 ) -> None:
     world = make(control_planes=planes)
     recovery.note_help_of_balancer(world.lab)
-    assert len(world.lab.internal.notes) == notes
+    assert len(world.lab.record.notes) == notes
 
 
 def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(whole: World) -> None:

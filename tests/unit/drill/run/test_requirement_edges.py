@@ -182,12 +182,3 @@ def test_no_lost_write_means_nothing_without_a_write(acknowledged: int) -> None:
 def test_an_order_needs_reads_and_writes(judgement: Judgement, expected: str, proven: bool) -> None:
     requirement = requirements.linearizable(judgement)
     assert (outcome(requirement), requirement.proven) == (expected, proven)
-
-
-def test_sleep_and_dead_probes_are_not_the_fault_of_busy_cores() -> None:
-    assert outcome(requirements.awake([(20, 10)])) == "other"
-    dead = replace(HEALTHY, samples=5, failed=2, unknown=3)
-    too_few = replace(HEALTHY, samples=4, failed=4)
-    requirement = requirements.answered({"API": dead, "DNS": too_few, "Web": dead})
-    assert outcome(requirement) == "other"
-    assert requirement.measured.endswith(": API, Web")

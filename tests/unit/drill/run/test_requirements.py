@@ -5,6 +5,7 @@ import pytest
 from lab_world import WORKER, Make, World, at_least
 
 from kubedrill.drill.judge import requirements
+from kubedrill.drill.judge.excuses import excuse_waits
 from kubedrill.drill.judge.verdict import Inconclusive
 from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.linearizability import Judgement
@@ -67,7 +68,7 @@ class TestRequire:
         for _ in range(2):
             with world.lab.fault(WORKER):
                 world.clock.sleep(12)
-        second = world.lab.internal.span()
+        second = world.lab.record.span()
         world.monitor.gaps, world.monitor.failure = (
             ((2, 4), (second[0] + 2, second[0] + 8)),
             "refused",
@@ -83,7 +84,7 @@ class TestRequire:
     def test_only_the_api_leaves_refusals_out_of_a_p99(self, world: World) -> None:
         world.monitor.gaps, world.monitor.failure = ((10, 30),), "refused"
         world.lab.require_latency("service", 0.2)
-        world.lab.internal.services.require_limit("service", 0.2, "latency")
+        world.lab.services.require_limit("service", 0.2, "latency")
         assert [one.state for one in world.lab.requirements] == ["met", "not met"]
 
     @pytest.mark.parametrize(
@@ -299,7 +300,9 @@ class TestFullCores:
         full.monitor.silent = {"service"}
         with pytest.raises(Inconclusive, match="failed on: service") as stop:
             full.lab.baseline(1)
-        assert full.lab.internal.ask_for_excuse(stop.value.wait).overload == "nodes"
+        assert (
+            excuse_waits([stop.value.wait], full.lab.record.read_measurements()).overload == "nodes"
+        )
 
     def test_one_that_never_worked_has_none_in_the_cores(self, full: World) -> None:
         full.monitor.silent = full.monitor.dead = {"service"}

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 import run_world
 from fake_node import Call
+from made_doubts import break_off, distrust
 from run_world import KUBELET, World, docker_gone, good
 from sleeping_host import SleepingHost
 
@@ -395,9 +396,7 @@ def test_a_run_that_slept_has_no_verdict(world: World, body: Callable[[Lab], Non
     world.parts = world.parts._replace(start_clock=partial(RunClock, read))
     done, folder = world.run(sleeps)
     assert (done.verdict, done.cause) == ("inconclusive", "other")
-    assert done.reason.startswith(
-        "the host stays awake: it slept for 10.0 s, until 10 s after the start"
-    )
+    assert done.reason.startswith("your machine slept for 10.0 s, until 10 s after the start")
     run_world.store_samples(folder)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
@@ -418,19 +417,19 @@ def test_a_wall_clock_that_was_set_is_reported_and_changes_nothing(
 
 
 @pytest.mark.parametrize(
-    ("body", "verdict", "further"),
-    [(good, "inconclusive", ""), (unmet, "failed", "; not met: no write is lost: 2 lost")],
+    ("body", "verdict", "failure"),
+    [(good, "inconclusive", ""), (unmet, "failed", "not met: no write is lost: 2 lost; also: ")],
 )
-def test_lanes_that_were_dead_all_the_time_come_first(
+def test_lanes_that_were_dead_all_the_time_are_named(
     world: World,
     body: Callable[[Lab], None],
     verdict: str,
-    further: str,
+    failure: str,
 ) -> None:
     world.figures = replace(run_world.FIGURES, samples=9, failed=6, unknown=3)
-    first = "every probe gets a response: never, from beginning to end: API read"
+    doubt = "no request ever succeeded for: API read"
     done, _ = world.run(body)
-    assert (done.verdict, done.reason) == (verdict, f"{first}{further}")
+    assert (done.verdict, done.reason) == (verdict, f"{failure}{doubt}")
 
 
 MET = Requirement("no write is lost", "0 lost", True)
@@ -438,7 +437,7 @@ UNMET = Requirement("no outage longer than 3 s", "longest outage 7.50 s", False)
 UNMET_TOO = Requirement("no failed request", "4 of 90", False)
 WENT_WELL = Ending()
 BROKE = Ending("the API responds: not within 30 s")
-WORTHLESS = Ending("before any fault, all requests failed on: watch", untrustworthy=True)
+WORTHLESS = break_off("before any fault, all requests failed on: watch")
 DOUBT = "watch: 3 samples, 30 are needed"
 
 
@@ -474,16 +473,16 @@ class TestVerdict:
         judged: str,
         reason: str,
     ) -> None:
-        found = judge(ending, requirements, doubts)
+        found = judge(ending, requirements, list(map(distrust, doubts)))
         assert (found.verdict, found.reason) == (judged, reason)
 
     def test_late_samples_leave_no_doubt_of_a_fact(self) -> None:
         lost = Requirement("no write is lost", "2 lost", False, proven=True)
-        found = judge(BROKE, [MET, lost], [DOUBT])
+        found = judge(BROKE, [MET, lost], [distrust(DOUBT)])
         assert (found.verdict, found.reason) == ("failed", "not met: no write is lost: 2 lost")
-        assert judge(WENT_WELL, [lost], ["it could not be read back", DOUBT]).verdict == "failed"
-        assert judge(WORTHLESS, [lost], [DOUBT]).verdict == "failed"
-        found = judge(BROKE, [MET, UNMET], [DOUBT])
+        assert judge(WENT_WELL, [lost], [distrust(DOUBT)]).verdict == "failed"
+        assert judge(WORTHLESS, [lost], [distrust(DOUBT)]).verdict == "failed"
+        found = judge(BROKE, [MET, UNMET], [distrust(DOUBT)])
         assert (found.verdict, found.reason) == ("inconclusive", DOUBT)
         assert (
             judge(BROKE, [MET, lost], []).reason

@@ -197,9 +197,7 @@ def test_a_long_election_outweighs_the_load_and_is_named(
 
 def test_the_report_has_the_placement(world: World) -> None:
     placement = {"shop/cart": {"worker-1": 2}}
-    run, _ = world.run(
-        begin_with(lambda lab: lab.internal.services.watched.placement.update(placement))
-    )
+    run, _ = world.run(begin_with(lambda lab: lab.services.watched.placement.update(placement)))
     assert run.recorded.placement == placement
 
 

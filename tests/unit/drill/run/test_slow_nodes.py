@@ -7,6 +7,7 @@ import pytest
 import yaml
 from lab_world import Make, World, at_least
 
+from kubedrill.drill.judge.excuses import excuse_waits
 from kubedrill.drill.judge.requirements import describe_undecided
 from kubedrill.drill.judge.verdict import Unmet
 from kubedrill.drill.run import workload
@@ -29,7 +30,9 @@ class TestSlowNodes:
         slow.narrator.enter("fault")
         with pytest.raises(Unmet) as stop:
             slow.lab.expect("it comes", lambda: 0, at_least(1), within=1)
-        assert "17 times slower" in str(slow.lab.internal.ask_for_excuse(stop.value.wait))
+        assert "17 times slower" in str(
+            excuse_waits([stop.value.wait], slow.lab.record.read_measurements())
+        )
 
     def test_time_passes_so_much_longer(self, slow: World) -> None:
         before = slow.clock.monotonic()
@@ -49,8 +52,8 @@ class TestSlowNodes:
         assert [item.state for item in slow.lab.requirements] == ["not met", "met"]
 
     def test_the_report_tells_it(self, slow: World, world: World) -> None:
-        assert slow.lab.internal.facts["nodes are slower than real hardware"] == "17 times"
-        assert world.lab.internal.facts == {}
+        assert slow.lab.record.facts["nodes are slower than real hardware"] == "17 times"
+        assert world.lab.record.facts == {}
 
     def container(self, world: World) -> dict[str, Any]:
         """The container of the Deployment that was applied."""

@@ -13,10 +13,13 @@ from shop_api import ShopApi, pod, policy
 
 from kubedrill.drill.faults.node.nodes import KillNode
 from kubedrill.drill.faults.node.scheduling import Drain
+from kubedrill.drill.judge.services import spared
+from kubedrill.drill.judge.services.record import ServicesRecord
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes.in_pod import PodSamples
 from kubedrill.drill.results.run import Sample
 from kubedrill.drill.run.lab_parts import fault_effects
+from kubedrill.drill.run.user_services import service_record
 from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
@@ -43,6 +46,11 @@ def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> No
     )
 
 
+def finish(world: World) -> list[ServicesRecord]:
+    world.lab.services.add_final_notes()
+    return [service_record.complete(world.lab)]
+
+
 def test_the_aim_is_the_node_whose_loss_has_most_impact(world: World) -> None:
     watching(world, ShopApi([pod(ONE, "menu"), pod(TWO, "menu"), pod(TWO)]), "menu", "cart")
     aimed = world.lab.find_watched_node([ONE, TWO])
@@ -60,10 +68,8 @@ def test_dns_is_named_if_it_fails_beside_a_service(
     samples = world.monitor.samples()
     samples[LANE] += (Sample(9, 10, "unknown", "i/o timeout"),)
     samples["pod-dns"] = (Sample(8, 8, "ok"), Sample(9, 10, lookup))
-    world.lab.internal.services.add_final_notes()
-    assert (
-        any(note.startswith("1 of 2 DNS lookups") for note in world.lab.internal.notes) == is_noted
-    )
+    world.lab.services.add_final_notes()
+    assert any(note.startswith("1 of 2 DNS lookups") for note in world.lab.record.notes) == is_noted
 
 
 def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
@@ -72,7 +78,7 @@ def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
     world.lab.baseline(1)
     api.objects["pods"] = [pod(TWO)]
     world.lab.find_watched_node([ONE, TWO])
-    assert world.lab.internal.services.watched.placement == {"shop/cart": {ONE: 2, TWO: 1}}
+    assert world.lab.services.watched.placement == {"shop/cart": {ONE: 2, TWO: 1}}
 
 
 @pytest.mark.parametrize(("killed", "hit"), [("worker-1", True), (TWO, False)])
@@ -81,12 +87,11 @@ def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool
     world.lab.baseline(1)
     with world.lab.fault(KillNode(killed)):
         pass
-    world.lab.internal.services.add_final_notes()
-    world.lab.internal.services.require_limit(LANE, 5)
-    assert [note.partition(" (")[0] for note in world.lab.internal.notes] == (
+    records = finish(world)
+    assert [text.partition(" (")[0] for text in spared.describe(records).values()] == (
         [] if hit else ["no pod of shop/cart was hit"]
     )
-    assert world.lab.requirements[0].ok
+    assert spared.list_omissions(records) == []
 
 
 @pytest.mark.parametrize("evicted", [True, False])
@@ -97,8 +102,7 @@ def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evi
     world.lab.baseline(1)
     if evicted:
         api.objects["pods"] = [pod(TWO)]
-    world.lab.internal.services.add_final_notes()
-    assert [item.name for item in world.lab.internal.omissions] == (
+    assert [item.name for item in spared.list_omissions(finish(world))] == (
         [] if evicted else ["spared:shop/cart"]
     )
 
@@ -111,7 +115,7 @@ def test_a_pod_that_is_back_on_the_drained_node_fails_the_run(
     returned["metadata"]["ownerReferences"] = [{"kind": owner}]
     watching(world, ShopApi([returned, pod(TWO)]))
     world.lab.baseline(1)
-    world.lab.internal.services.require_emptied([ONE])
+    world.lab.services.require_emptied([ONE])
     problems = [item.measured for item in world.lab.requirements if item.proven]
     assert [f"runs on the drained {ONE}: it tolerates" in text for text in problems] == (
         [True] if has_failed else []
@@ -124,8 +128,7 @@ def test_pods_that_cannot_be_read_are_not_called_spared(world: World, at_first: 
     watching(world, api)
     world.lab.baseline(1)
     api.forbidden = "pods"
-    world.lab.internal.services.add_final_notes()
-    assert world.lab.internal.notes == [
+    assert list(spared.describe(finish(world)).values()) == [
         "it is unknown whether a pod of shop/cart was hit (cannot list pods)"
     ]
 
@@ -176,10 +179,10 @@ def test_a_service_that_never_responds(
     watching(world, api, outcome="failed")
     with pytest.raises(error, match="no good response from shop/cart"):
         world.lab.baseline(1)
-    assert says in world.lab.internal.notes[0]
+    assert says in world.lab.record.notes[0]
     world.monitor.waits.totals = [(0, 0), (40, 40)]
-    world.lab.internal.services.add_final_notes()
-    world.lab.internal.services.require_limit(LANE, 5)
+    world.lab.services.add_final_notes()
+    world.lab.services.require_limit(LANE, 5)
     assert {one.state for one in world.lab.requirements} == {state}
 
 
@@ -204,11 +207,9 @@ def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(
 ) -> None:
     watching(world, ShopApi([pod(node) for node in nodes]))
     world.lab.baseline(1)
-    fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.internal.services.watched)
-    world.lab.internal.services.add_final_notes()
+    fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.services.watched)
+    world.lab.services.add_final_notes()
     assert (
-        any(
-            f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.internal.notes
-        )
+        any(f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.record.notes)
         == is_noted
     )

@@ -89,7 +89,7 @@ def play(
     return Run(
         *("endpoint-failover", "", judged.verdict, judged.reason, "", 100, {}, "v1.34.3", ""),
         requirements=tuple(lab.requirements),
-        by_requirements=judged.by_requirements,
+        by_requirements=bool(judged.deciding),
         recorded=DrillRecord(summary=lab.summary),
         endpoint=EndpointRecord(
             name="kubeadm",

@@ -133,5 +133,5 @@ def test_a_run_names_its_ansible_if_it_uses_one(
     runbook.file.write_text(script)
     lab = runbook_world.create_lab()
     with RunbookCheck(lab, runbook, runbook_world.tools):
-        assert lab.internal.facts.get("ansible-core", "")[:5] == core
-        assert any("add --ansible 2.22" in note for note in lab.internal.notes) == bool(core)
+        assert lab.record.facts.get("ansible-core", "")[:5] == core
+        assert any("add --ansible 2.22" in note for note in lab.record.notes) == bool(core)

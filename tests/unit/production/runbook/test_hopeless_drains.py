@@ -34,7 +34,7 @@ class BlockedNode:
             api=SimpleNamespace(items=lambda *_, **__: self.pods),
             monitor=SimpleNamespace(recorder=SimpleNamespace(shorten_node_name=str)),
             note=lambda _: None,
-            internal=SimpleNamespace(add_requirement=self.requirements.append),
+            record=SimpleNamespace(add_requirement=self.requirements.append),
         )
         host = SimpleNamespace(state=lambda: "running", run=self._run)
         self.drains = HopelessDrains(cast(Any, lab), [cast(Any, host)])

@@ -288,7 +288,7 @@ def test_a_limit_to_a_part_of_a_role_cannot_pass_unaccepted(
         NODES, [f"lab-{key}" for key in keys], UserInventory()
     )
     assert f"leaves out {left_out}" in omission.text
-    required = omissions.list_requirements([omission], [])
+    required = omissions.list_requirements(omissions.rate([omission], ()), [])
     assert omissions.list_open(required) == (["limit"] if needs_accept else [])
 
 

@@ -130,7 +130,7 @@ def enter(cluster: RunbookWorld, effect: Effect, check: Any = RunbookCheck, **op
     runbook = cluster.script(**options)
     write(runbook.file.parent, {"users.sh": "true\n"})
     lab = cluster.create_lab(lambda: effect(cluster))
-    lab.internal.accepted_omissions = cluster.accepted
+    lab.record.accepted_omissions = cluster.accepted
     with check(lab, replace(runbook, prepare=runbook.file.with_name("users.sh")), cluster.tools):
         assert cluster.docker.has_jump_host
     return lab
@@ -145,9 +145,9 @@ def test_a_preparation_runs_first_and_leaves_no_record(cluster: RunbookWorld, ch
 
     lab = enter(cluster, reboot, check)
     assert "./users.sh" in cluster.jump_host.text(f"{HOME}/run.sh")
-    assert lab.internal.facts["preparation"] == "users.sh"
-    assert not lab.internal.tasks
-    assert not lab.internal.spans
+    assert lab.record.facts["preparation"] == "users.sh"
+    assert not lab.record.tasks
+    assert not lab.record.spans
     assert not lab.requirements
     for name in ("jump-host", *cluster.list_nodes()):
         assert any(
@@ -209,7 +209,7 @@ def test_a_preparation_may_not_do_the_upgrade(cluster: RunbookWorld) -> None:
 def test_an_accepted_connection_is_recorded_as_the_preparations(cluster: RunbookWorld) -> None:
     cluster.accepted = ["example.org"]
     lab = enter(cluster, lambda cluster: cluster.block(WORKER, "example.org"))
-    [omission] = [item for item in lab.internal.omissions if item.kind == "connection"]
+    [omission] = [item for item in lab.record.omissions if item.kind == "connection"]
     assert omission.text == "the firewall kept the preparation from example.org"
 
 

@@ -12,9 +12,9 @@ import runbook_world as worlds
 from fake_node import Call, FakeNode
 from runbook_world import NEW, NEW_IMAGE, OLD, UPGRADE, RunbookWorld
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.probes import own_service
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import FaultSpan, Phase
 from kubedrill.production.runbook import loading, manifests
 from kubedrill.production.runbook.checks.runbook_session import RunbookSession
@@ -172,7 +172,7 @@ def test_what_was_left_out_or_replaced_is_noted(
     cluster.script().file.with_name("production").write_text("current-context: production\n")
     change_loaded(bench.cluster, notes=["replaced:\x1bansible_host"])
     bench.begin()
-    assert bench.lab.internal.notes == [
+    assert bench.lab.record.notes == [
         "left out of the runbook's directory: production (a kubeconfig)",
         "replaced: ansible_host",
     ]
@@ -201,7 +201,7 @@ def test_an_upgrade_gets_the_packages_and_images_of_its_version(
     for name in (WORKER, "jump-host"):
         assert f"172.28.0.4 {repository.HOST}\n" in cluster.node(name).text(f"{HOME}/hosts")
     assert bench.has_printed(f"that of {OLD}, and {repository.url_for_version(NEW)} has {NEW}")
-    assert bench.lab.internal.notes == [
+    assert bench.lab.record.notes == [
         "etcd and CoreDNS kept the same binaries: these nodes lack the official images"
     ]
 
@@ -223,8 +223,8 @@ def test_the_timeline_lacks_the_shortest_tasks(bench: Bench, cluster: RunbookWor
     for time, task in ((10, "Blink"), (10.04, "Drain"), (50, "Reboot")):
         cluster.task(time, task)
     bench.run()
-    assert [task.name for task in bench.lab.internal.tasks] == ["Drain", "Reboot"]
-    assert bench.lab.internal.tasks[-1] == Phase("Reboot", 50, 100)
+    assert [task.name for task in bench.lab.record.tasks] == ["Drain", "Reboot"]
+    assert bench.lab.record.tasks[-1] == Phase("Reboot", 50, 100)
 
 
 def test_output_is_shown_without_colors_and_empty_lines(
@@ -300,8 +300,8 @@ def test_a_node_that_is_down_hides_nothing_of_the_others(
     cluster.write_manifest(WORKER, "new.yaml", "kind: Pod")
     session.record_histories()
     assert session.list_unchecked_work() == [Work.UPGRADE]
-    assert [item.name for item in bench.lab.internal.omissions] == ["a.example"]
-    assert bench.lab.internal.notes == ["changed manifests on lab-worker-1: new.yaml (added)"]
+    assert [item.name for item in bench.lab.record.omissions] == ["a.example"]
+    assert bench.lab.record.notes == ["changed manifests on lab-worker-1: new.yaml (added)"]
 
 
 @pytest.mark.parametrize(
@@ -319,7 +319,7 @@ def test_a_running_node_that_cannot_be_read_prevents_a_pass(
     bench.refuse(WORKER, command)
     session.list_unchecked_work()
     session.record_histories()
-    (requirement,) = omissions.list_requirements(bench.lab.internal.omissions, ())
+    (requirement,) = omissions.list_requirements(bench.lab.record.omissions, ())
     assert requirement.measured == f"the {records} of lab-worker-1 could not be read"
     assert (requirement.state, requirement.rule["name"]) == ("undecided", "unread:worker-1")
 
@@ -327,9 +327,9 @@ def test_a_running_node_that_cannot_be_read_prevents_a_pass(
 def test_nodes_outside_the_limit_are_named_and_prevent_a_pass(
     bench: Bench,
 ) -> None:
-    change_loaded(bench.cluster, omissions=[RunOmission("limit", "limit", "leaves out worker-2")])
+    change_loaded(bench.cluster, omissions=[Doubt("limit", "leaves out worker-2", "limit")])
     bench.run().record_histories()
-    (requirement,) = omissions.list_requirements(bench.lab.internal.omissions, ())
+    (requirement,) = omissions.list_requirements(bench.lab.record.omissions, ())
     assert (requirement.state, requirement.rule["name"]) == ("undecided", "limit")
 
 
@@ -349,9 +349,7 @@ def test_a_step_that_a_script_could_not_take_is_an_omission(
     session.runbook = replace(session.runbook, file=Path("a.sh"))
     session.output = output
     session.note_skipped_parts()
-    assert (
-        omissions.list_open(omissions.list_requirements(bench.lab.internal.omissions, ())) == names
-    )
+    assert omissions.list_open(omissions.list_requirements(bench.lab.record.omissions, ())) == names
 
 
 def test_a_later_read_makes_up_for_one_that_failed(bench: Bench, cluster: RunbookWorld) -> None:
@@ -368,8 +366,8 @@ def test_changed_manifests_are_background_only_in_an_upgrade(
     add_manifest = partial(cluster.write_manifest, WORKER, "new.yaml", "kind: Pod")
     bench.run(add_manifest, upgrade_to=upgrade_to).record_histories()
     change = "changed manifests on lab-worker-1: new.yaml (added)"
-    assert bench.lab.internal.notes == [change]
-    assert bench.lab.internal.background == ([change] if upgrade_to else [])
+    assert bench.lab.record.notes == [change]
+    assert bench.lab.record.background == ([change] if upgrade_to else [])
 
 
 def test_the_commands_of_nodes_stay_on_their_own_lines(bench: Bench, cluster: RunbookWorld) -> None:
@@ -412,7 +410,7 @@ def watch_service(bench: Bench, node: str) -> str:
             "status": {"conditions": [{"type": "Ready", "status": "True"}]},
         }
     ]
-    watched = bench.lab.internal.services.watched
+    watched = bench.lab.services.watched
     watched.add(service, {"metadata": {"namespace": node}, "spec": {"selector": labels}})
     watched.record_ready_pods(bench.lab.api)
     return service.probe_name
@@ -427,20 +425,20 @@ def test_reboots_and_stops_of_etcd_are_faults_in_their_order(
     session = bench.run()
     probes = [watch_service(bench, node) for node in (PLANE, WORKER)]
     session.record_histories()
-    assert bench.lab.internal.spans == [
+    assert bench.lab.record.spans == [
         FaultSpan("reboot", "lab-worker-1", "", 10, 20, ("lab-worker-1",)),
         FaultSpan("stop etcd on", "lab-control-plane-1", "", 30, None, ("lab-control-plane-1",)),
     ]
-    assert list(map(bench.lab.internal.services.watched.was_hit, probes)) == [False, True]
+    assert list(map(bench.lab.services.watched.was_hit, probes)) == [False, True]
 
 
 def test_a_blocked_connection_joins_what_the_twin_has_left_out(
     bench: Bench, cluster: RunbookWorld
 ) -> None:
     session = bench.run(partial(cluster.block, WORKER, "a.example"))
-    bench.lab.internal.omissions.append(RunOmission("edit", "kubelet:maxPods", "the twin lacks it"))
+    bench.lab.record.omissions.append(Doubt("edit", "the twin lacks it", "kubelet:maxPods"))
     session.record_histories()
-    assert [item.name for item in bench.lab.internal.omissions] == ["kubelet:maxPods", "a.example"]
+    assert [item.name for item in bench.lab.record.omissions] == ["kubelet:maxPods", "a.example"]
 
 
 def test_all_traffic_of_the_jump_host_is_the_runbooks(bench: Bench, cluster: RunbookWorld) -> None:

@@ -11,13 +11,13 @@ import runbook_world as worlds
 from runbook_world import CONTROL_PLANE, NEW, OLD, RUN_START, RunbookWorld, build_pod
 
 from kubedrill.api import Lab, RunbookCheck
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.kube.namespaces import PROBE_APP_NAME
 from kubedrill.drill.judge.findings import flaws
 from kubedrill.drill.judge.requirements import CLUSTER_INTACT
 from kubedrill.drill.probes import manifest
 from kubedrill.drill.report.summary import compose
 from kubedrill.drill.report.summary.stored import RunContext
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import Run
 from kubedrill.production.runbook.upgrades import repository
 
@@ -443,7 +443,7 @@ def test_a_blocked_connection_prevents_a_pass(
     assert run.verdict == "inconclusive"
     assert text in run.reason
     assert "nothing was rebooted" not in run.reason
-    assert run.recorded.omissions == (RunOmission("connection", target, text),)
+    assert run.recorded.omissions == (Doubt("connection", text, target),)
 
 
 @pytest.mark.parametrize(

@@ -313,7 +313,7 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
     there.require_downtime("service", 5)
     there.require_no_failure("api-read")
     assert [one.text for one in there.requirements] == ["The api-read: no failed request"]
-    assert there.internal.facts == {
+    assert there.record.facts == {
         "not measured on this cluster: service": "it needs the addresses of nodes"
     }
 

@@ -36,10 +36,8 @@ class Nodes:
         self.server = server
         self.seconds = 0.0
         self.silent_since: dict[str, float] = {}
-        self.lab = lab = Mock(
-            now=lambda: self.seconds, read=lambda read: read(), expect_quietly=self.wait
-        )
-        lab.internal = lab
+        self.lab = lab = Mock(now=lambda: self.seconds, read=lambda read: read(), poll=self.wait)
+        lab.record = lab
         lab.cluster.spec.has_flannel = False
         lab.api.plugin.return_value = Plugin(
             "Cilium", "1", (PluginWorkload("n", "cilium", 3, 3, is_agent=True),)
@@ -77,7 +75,7 @@ class Nodes:
             self.seconds = 55
             if gives_up:
                 raise Unmet(GAVE_UP)
-        return self.lab.internal.add_requirement.call_args.args[0]
+        return self.lab.record.add_requirement.call_args.args[0]
 
 
 @pytest.mark.parametrize("gives_up", [False, True])
@@ -123,7 +121,7 @@ def make_run(*required: Requirement, ended: str = "", down: range = range(200, 4
         figures=figures,
         requirements=required,
         steps=steps,
-        by_requirements=judged.by_requirements,
+        by_requirements=bool(judged.deciding),
     )
 
 

@@ -35,7 +35,7 @@ def write(
 
 def finish(fake: ControllerLab, reaction: Reaction) -> Requirement:
     timer = ReactionTimer(fake, reaction)
-    fake.expect_quietly(timer.poll, lambda _: (timer.is_over, ""), within=999, every=1)
+    fake.poll(timer.poll, lambda _: (timer.is_over, ""), within=999, every=1)
     return controllers.as_requirement(timer.read())
 
 

@@ -16,7 +16,7 @@ from kubedrill.drill.judge.findings.controllers import (
     Unmeasured,
     as_requirement,
 )
-from kubedrill.drill.results.run import RehearsalRecord
+from kubedrill.drill.results.run import TableRecord
 
 SOUND = ControllerRow("a/b", ("Pods",), 9, 9)
 
@@ -77,8 +77,8 @@ def test_the_tables_mark_what_failed() -> None:
             ["s", "", "not measured: UNDECIDED"],
         ],
     }
-    rehearsal = RehearsalRecord(later_controllers={"outage": requirements})
-    later = controllers.list_tables(measured({}, rehearsal=rehearsal))
+    rehearsal = TableRecord(later_controllers={"outage": requirements})
+    later = controllers.list_tables(measured({}, table=rehearsal))
     assert [columns[0] for columns, _ in later] == ["controller in outage", "reaction in outage"]
 
 

@@ -3,8 +3,9 @@
 from collections.abc import Callable, Collection, Sequence
 from enum import Enum
 
-from kubedrill.apps.rehearsal.evidence import PodLife, Window
 from kubedrill.drill.judge.outages import is_within
+from kubedrill.drill.judge.services.record import PodLife
+from kubedrill.drill.results.run import Window
 from kubedrill.system.terminal.console import join_first
 
 # A note names so many pods. The report names all.

@@ -1,4 +1,4 @@
-"""Build the result table of a rehearsal from its measurements.
+"""Judge each row during each event, and group the requirements into cells.
 
 Besides the measured rows, two rows hold "checks": that the event completed, and that the command of
 `--verify` passed.
@@ -6,22 +6,24 @@ Besides the measured rows, two rows hold "checks": that the event completed, and
 
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from kubedrill.apps.checkup.findings import Disruption
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
-from kubedrill.apps.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
-from kubedrill.apps.rehearsal.judge import causes, containers, crashes, dependencies, limits, timers
-from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow, count_failures
-from kubedrill.apps.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
 from kubedrill.drill.judge import failures, outages, recoveries
-from kubedrill.drill.judge.limits import FAILURES, Doubt
+from kubedrill.drill.judge.limits import FAILURES
+from kubedrill.drill.judge.load import HostLoad
 from kubedrill.drill.judge.requirements import mark_undecided, with_excuse
+from kubedrill.drill.judge.services import causes, containers, crashes, dependencies, limits, timers
+from kubedrill.drill.judge.services.events import EventCategory, EventFailure, PlayedEvent
+from kubedrill.drill.judge.services.measured_row import MeasuredRow, count_failures
+from kubedrill.drill.judge.services.record import RowKind, ServicesRecord
+from kubedrill.drill.judge.services.row_judge import Claim, RowJudge, name_event
 from kubedrill.drill.judge.words import cell_sentences, limit_words
 from kubedrill.drill.judge.words.cell_sentences import CHECK, COMPLETION_ROW, CONTAINERS, VERIFY_ROW
-from kubedrill.drill.results.run import Cell, CellState, Requirement, Sample
+from kubedrill.drill.results.disruption import Disruption
+from kubedrill.drill.results.doubts import Doubt, DoubtKind, Wait
+from kubedrill.drill.results.run import OF_APPLICATION, Cell, CellState, Requirement, Sample
 
 # The note for a row that cannot be measured in the `dependency` event.
 SHALLOW_REQUEST_NOTE = (
@@ -41,18 +43,32 @@ class JudgedCell(NamedTuple):
     is_tested: bool = False
 
 
-def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[JudgedCell]:
+class TableRules(NamedTuple):
+    """What the rest of a run adds to the judgement of its cells.
+
+    Args:
+        accepted_names: those of `--accept`.
+        limited_probes: the probes that the drill has limited itself. They get no default limits.
+        excuse_wait: returns why the host may have made a wait run out.
+        review: returns a missed requirement as undecided, if a doubt of the run voids it.
+    """
+
+    load: HostLoad
+    accepted_names: Collection[str]
+    limited_probes: Collection[str]
+    excuse_wait: Callable[[Wait], Doubt | None]
+    review: Callable[[Requirement], Requirement]
+
+
+def judge_table(
+    rows: Sequence[MeasuredRow], record: ServicesRecord, rules: TableRules
+) -> Iterator[JudgedCell]:
     """Yield the cells of each event: one for each row, then those of the checks."""
-    for event in evidence.played.events:
-        judge = _EventJudge(event, rows, evidence)
+    for event in record.events:
+        judge = _EventJudge(event, rows, record, rules)
         yield from map(judge.judge_row, judge.rows)
         yield from judge.judge_missing_rows()
         yield from judge.judge_checks()
-
-
-def belongs_to_cell(requirement: Requirement) -> bool:
-    """Return whether a requirement comes from a cell, and not from a drill's own checks."""
-    return EVENT_KEY in requirement.rule
 
 
 def _decide_state(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
@@ -71,13 +87,20 @@ def _decide_state(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
 class _EventJudge:
     """Makes the cells of one event."""
 
-    def __init__(self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence) -> None:
-        self.rows = [RowJudge(measured, event, evidence) for measured in rows]
+    def __init__(
+        self,
+        event: PlayedEvent,
+        rows: Sequence[MeasuredRow],
+        record: ServicesRecord,
+        rules: TableRules,
+    ) -> None:
+        self.rows = [RowJudge(measured, event, record) for measured in rows]
         self._event = event
         self._kind = event.kind
-        self._evidence = evidence
-        self._limits = evidence.limits
-        self._conditions = evidence.played.conditions
+        self._record = record
+        self._rules = rules
+        self._limits = record.limits
+        self._is_on_slow_nodes = rules.load.log.slowdown > 1
         self._is_dependency = event.kind.nature is EventCategory.DEPENDENCY
 
     def judge_row(self, judge: RowJudge) -> JudgedCell:
@@ -87,7 +110,8 @@ class _EventJudge:
         cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
         if not self._event.was_played:
             return self._mark_not_played(cell)
-        if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
+        natures = {self._kind.nature, *(part.nature for part in judge.parts)}
+        if row.kind is RowKind.SLOW and EventCategory.PLANNED not in natures:
             return self._leave_unmeasured(cell, _ONLY_PLANNED_NOTE)
 
         cell, failed = _add_figures(cell, judge)
@@ -104,20 +128,31 @@ class _EventJudge:
                 _add_warnings(cell, failed_containers), SHALLOW_REQUEST_NOTE
             )
 
-        cell_limits = limits.list_effective_limits(self._limits, row, self._kind)
-        claims = list(judge.check_limits(cell_limits))
+        has_defaults = (
+            self._record.has_default_limits and row.probe_name not in self._rules.limited_probes
+        )
+        spans = judge.list_limits(with_defaults=has_defaults)
+        # Of several limits of a kind, the cell shows the widest.
+        by_size = sorted(spans, key=lambda span: span.limit.at_most)
+        cell_limits = dict.fromkeys((span.limit.kind for span in spans), 0.0)
+        cell_limits |= {span.limit.kind: span.limit.at_most for span in by_size}
+        claims = list(judge.check_limits(spans))
         if self._is_judged_by_containers(judge):
             cell_limits[CONTAINERS] = 0
-            claims += self._check_containers(measured, failed_containers)
+            claims += self._check_containers(judge, failed_containers)
+        claims = self._review(claims)
         if not (is_hit or failed or failed_containers):
             # Keep the claims that are not met: the row may have been harmed while unobserved.
-            open_claims = [claim for claim in claims if not claim.requirement.ok]
-            return _decide_state(replace(cell, state="not hit"), open_claims)
+            if not self._event.is_drill:
+                claims = [claim for claim in claims if not claim.requirement.ok]
+            return _decide_state(replace(cell, state="not hit"), claims)
         # Without any request, the cell must not pass. Make it undecided.
         if not (cell.requests or claims or row.kind is RowKind.PODS):
-            claims.append(self._build_claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
+            claims.append(
+                self._build_claim(FAILURES, row.name, "it is measured", "no", DoubtKind.FEW)
+            )
 
-        timer_claims = list(timers.check(judge, claims, self._event, self._evidence))
+        timer_claims = self._check_timers(judge, claims)
         claims += timer_claims
         cell = self._apply_limits(
             cell, cell_limits, claims, has_failures=bool(failed), has_impacts=bool(impacts)
@@ -128,6 +163,16 @@ class _EventJudge:
         cell = _add_notes(cell, judge, impacts, failed_containers)
         cell = _add_warnings(cell, failed_containers)
         return JudgedCell(cell, claims, is_tested=is_hit and not cannot_show_dependency)
+
+    def _review(self, claims: Sequence[Claim]) -> list[Claim]:
+        review = self._rules.review
+        return [claim._replace(requirement=review(claim.requirement)) for claim in claims]
+
+    def _check_timers(self, judge: RowJudge, claims: Sequence[Claim]) -> list[Claim]:
+        missed = {claim.kind for claim in claims if claim.is_known or not claim.requirement.ok}
+        met = {kind: limit for kind, limit in judge.user_limits.items() if kind not in missed}
+        saved_grace = self._record.saved_grace
+        return list(timers.check(judge, met, saved_grace, self._rules.accepted_names))
 
     def _is_judged_by_containers(self, judge: RowJudge) -> bool:
         """Return whether a row has no Service, and so is judged by how its containers end."""
@@ -169,18 +214,17 @@ class _EventJudge:
         return _decide_state(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
 
     def _check_containers(
-        self, measured: MeasuredRow, failed_containers: Sequence[containers.FailedContainer]
+        self, judge: RowJudge, failed_containers: Sequence[containers.FailedContainer]
     ) -> Iterator[Claim]:
         """Yield the claims that no container is killed or crashes.
 
         Nothing else shows whether a workload without requests has lost work.
         """
+        measured = judge.measured
         name = measured.row.name
         start, end = self._event.window
-        baseline = limits.find_baseline(self._limits, name, self._kind)
-        is_unwatched = any(
-            since < end and start < until for since, until in self._conditions.unwatched
-        )
+        baseline = judge.baseline
+        is_unwatched = any(since < end and start < until for since, until in self._record.unwatched)
         is_unseen = containers.has_unseen_end(measured.pods, self._event)
         for failure in (failures.KILLED, failures.CRASHED):
             if (failure, name) in self._limits.accepted:
@@ -191,15 +235,15 @@ class _EventJudge:
                 is_known = failure in baseline.failures
             # A failed container proves nothing on slow nodes. The absence of one proves nothing if
             # the pod watch had a gap, or if a pod was still stopping when the event ended.
-            doubt = Doubt.SLOW_NODES if count and self._conditions.slowdown > 1 else None
+            doubt = DoubtKind.SLOW_NODES if count and self._is_on_slow_nodes else None
             if not count and is_unwatched:
-                doubt = Doubt.UNWATCHED
+                doubt = DoubtKind.UNWATCHED
             elif not count and is_unseen and failure == failures.KILLED:
-                doubt = Doubt.STOPPING
+                doubt = DoubtKind.STOPPING
             elif failure == failures.CRASHED and containers.may_lack_api(
                 failed_containers, self._event
             ):
-                doubt = Doubt.API_LOST
+                doubt = DoubtKind.API_LOST
             problem = failures.describe({failure: count}) if count else ""
             demand = f"no container is {failure}" if failure == failures.KILLED else "none crashes"
             claim = self._build_claim(CONTAINERS, name, demand, problem, doubt)
@@ -207,10 +251,10 @@ class _EventJudge:
 
     def _claim_not_measured(self, name: str) -> Claim:
         """Return an undecided claim, for a row that has a limit but was not measured."""
-        return self._build_claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
+        return self._build_claim(CHECK, name, "it is measured", "no", DoubtKind.NOT_MEASURED)
 
     def _build_claim(
-        self, kind: str, row: str, wanted: str, problem: str, doubt: Doubt | None
+        self, kind: str, row: str, wanted: str, problem: str, doubt: DoubtKind | None
     ) -> Claim:
         """Return a claim that is met if there is neither a problem nor a doubt.
 
@@ -218,11 +262,11 @@ class _EventJudge:
             wanted: what should be true, in words, such as 'it passes'.
             problem: what was found instead; '' if nothing is wrong.
         """
-        text = f"{row}: {wanted} ({self._kind.name})"
-        rule = {EVENT_KEY: self._kind.name}
+        text = f"{row}: {wanted}" + (f" ({self._kind.name})" if self._kind.name else "")
+        rule = {**name_event(self._event), **OF_APPLICATION, "between": list(self._event.window)}
         requirement = Requirement(text, problem or "yes", not (problem or doubt), rule)
-        if doubt is Doubt.BUSY:
-            excuse = self._conditions.load.blame([self._event.window])
+        if doubt is DoubtKind.STARVED:
+            excuse = self._rules.load.blame(doubt, [self._event.window])
             requirement = with_excuse(requirement, excuse)
         elif doubt:
             requirement = mark_undecided(requirement, limit_words.DOUBT_TEXTS[doubt])
@@ -240,9 +284,9 @@ class _EventJudge:
         if cell.missed == (CONTAINERS,):
             return cell
         failing_services = [judge.row.service for judge in self.rows if self._list_failed(judge)]
-        needed = dependencies.list_needed(measured, self._evidence.played.events)
+        needed = dependencies.list_needed(measured, self._record.events)
         requests = causes.FailedRequests(measured, self._event, failed)
-        advice = requests.find_matching_advice(self._evidence.advice)
+        advice = requests.find_matching_advice(self._record.advice)
         failing_dependencies = [service for service in needed if service in failing_services]
         sentences = requests.explain(advice, failing_dependencies)
         rules = dict.fromkeys(item.rule for item in advice)
@@ -261,7 +305,7 @@ class _EventJudge:
     def judge_checks(self) -> Iterator[JudgedCell]:
         """Yield a cell for an event that did not complete, and one for `--verify`."""
         event = self._event
-        advice = self._evidence.advice
+        advice = self._record.advice
         if event.is_incomplete:
             explanations = [
                 *self._describe_last_failures(),
@@ -284,13 +328,16 @@ class _EventJudge:
             yield self._judge_check(cell, event.verify_problem or "", explanations, doubt=None)
 
     def _judge_check(
-        self, cell: Cell, problem: str, explanations: Sequence[str], doubt: Doubt | None
+        self, cell: Cell, problem: str, explanations: Sequence[str], doubt: DoubtKind | None
     ) -> JudgedCell:
         """Return the cell of a check. `problem` says why it failed; '' if it passed."""
         claim = self._build_claim(CHECK, cell.service, "it passes", problem, doubt)
+        if cell.problem == EventFailure.NOT_EMPTIED:
+            claim = claim._replace(requirement=replace(claim.requirement, proven=True))
         baseline = limits.find_baseline(self._limits, cell.service, self._kind)
         if limits.excuses_check(baseline, cell):
             claim = _accept_as_known(claim, has_failed=bool(problem))
+        (claim,) = self._review([claim])
         notes: tuple[str, ...] = ()
         if problem:
             notes = tuple(filter(None, [problem, claim.requirement.excuse, *explanations]))
@@ -309,19 +356,20 @@ class _EventJudge:
             if counts and judge.row.name in self._event.failing_rows:
                 yield f"{judge.row.name} in the last {_LAST_SECONDS} s: {failures.describe(counts)}"
 
-    def _find_doubt_about_timeout(self) -> Doubt | None:
+    def _find_doubt_about_timeout(self) -> DoubtKind | None:
         """Return why the application may not be to blame if the time of an event ran out."""
         failure_kind = self._event.failure_kind
         start, end = self._event.window
         if failure_kind is EventFailure.NO_ROOM:
-            return Doubt.NO_ROOM
+            return DoubtKind.NO_ROOM
         if failure_kind not in (EventFailure.NOT_READY, EventFailure.STILL_FAILING):
-            return None
-        if self._conditions.slowdown > 1:
-            return Doubt.SLOW_NODES
+            is_excused = self._event.wait and self._rules.excuse_wait(self._event.wait)
+            return DoubtKind.STARVED if is_excused else None
+        if self._is_on_slow_nodes:
+            return DoubtKind.SLOW_NODES
         # A failed container, or a failed request that load does not explain, is the application's
         # fault. Otherwise an overloaded host may be the cause.
-        if containers.list_failed(self._evidence.played.pods, self._event):
+        if containers.list_failed(self._record.pods, self._event):
             return None
         for judge in self.rows:
             if judge.row.name not in self._event.failing_rows:
@@ -329,13 +377,17 @@ class _EventJudge:
             last_failures = self._list_failed(judge, _LAST_SECONDS)
             if not all(map(judge.is_excused, last_failures)):
                 return None
-        since = start if failure_kind is EventFailure.NOT_READY else end - _LAST_SECONDS
-        return Doubt.BUSY if self._conditions.load.explains((since, end)) else None
+        wait = self._event.wait or Wait(start, end)
+        if failure_kind is EventFailure.STILL_FAILING:
+            wait = Wait(end - _LAST_SECONDS, end)
+        return DoubtKind.STARVED if self._rules.excuse_wait(wait) else None
 
 
 def _accept_as_known(claim: Claim, *, has_failed: bool) -> Claim:
     """Return a claim as met, because the baseline has missed it, too."""
-    requirement = replace(claim.requirement, ok=True, undecided="", excuse="", found={})
+    requirement = replace(
+        claim.requirement, ok=True, undecided="", excuse="", proven=False, found={}
+    )
     return Claim(claim.kind, requirement, is_known=has_failed)
 
 
@@ -343,7 +395,7 @@ def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
     """Return the cell with its request counts, downtime and latency, and the failed requests."""
     measured = judge.measured
     is_slow = judge.row.kind is RowKind.SLOW
-    windows = [span.window for span in judge.list_windows(FAILURES)]
+    windows = judge.windows
     requests = measured.list_requests_in(*windows)
     # The first series uses new connections; any further one uses keep-alive connections.
     kept_requests = replace(measured, series=measured.series[1:]).list_requests_in(*windows)

@@ -1,4 +1,4 @@
-"""Suggest why the requests to a Service failed during an event of a rehearsal.
+"""Suggest why the requests to a Service failed during an event.
 
 A cause is named only if it fits both the symptoms of a burst and its moments. Causes never change a
 verdict.
@@ -10,19 +10,13 @@ from dataclasses import dataclass, replace
 from enum import Flag, auto
 from itertools import pairwise
 
-from kubedrill.apps.checkup.findings import Disruption
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
-from kubedrill.apps.rehearsal.evidence import (
-    CLIENT_TIMEOUT_SECONDS,
-    Advice,
-    EventFailure,
-    PlayedEvent,
-    RowKind,
-)
-from kubedrill.apps.rehearsal.judge import containers
-from kubedrill.apps.rehearsal.judge.measured_row import WATCH_LAG_SECONDS, MeasuredRow
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.outages import count_failed, is_within
+from kubedrill.drill.judge.services import containers
+from kubedrill.drill.judge.services.events import EventCategory, EventFailure, PlayedEvent
+from kubedrill.drill.judge.services.measured_row import WATCH_LAG_SECONDS, MeasuredRow
+from kubedrill.drill.judge.services.record import CLIENT_TIMEOUT_SECONDS, Advice, RowKind
+from kubedrill.drill.results.disruption import Disruption
 from kubedrill.drill.results.run import Sample
 
 UNKNOWN_CAUSE = "no cause is known; the timeline shows what happened at the first failed request"

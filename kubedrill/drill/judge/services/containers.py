@@ -6,11 +6,11 @@ Such a container may have lost work, even if no request has failed.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
-from kubedrill.apps.rehearsal.evidence import ContainerEnd, PlayedEvent, PodLife
-from kubedrill.apps.rehearsal.judge.measured_row import WATCH_LAG_SECONDS
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.outages import is_within
+from kubedrill.drill.judge.services.events import EventCategory, PlayedEvent
+from kubedrill.drill.judge.services.measured_row import WATCH_LAG_SECONDS
+from kubedrill.drill.judge.services.record import ContainerEnd, PodLife
 
 
 class FailedContainer(NamedTuple):

@@ -1,13 +1,17 @@
-"""Gather the requests and the pods of each row of a rehearsal, ready for judging."""
+"""Gather the requests and the pods of each row, ready for judging."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
 
-from kubedrill.apps.rehearsal.evidence import Evidence, PodLife, RowKind, TableRow, Window
-from kubedrill.drill.judge import failures, outages, recoveries
+from kubedrill.drill.judge import causes, failures, outages, recoveries
+from kubedrill.drill.judge.dns_outages import DNS_PROBE
 from kubedrill.drill.judge.limits import list_api_stalls
-from kubedrill.drill.results.run import ProbeInfo, Run, Sample
+from kubedrill.drill.judge.load import HostLoad
+from kubedrill.drill.judge.measurements import Measurements, ProbeConditions
+from kubedrill.drill.judge.quorum import Explanation
+from kubedrill.drill.judge.services.record import PodLife, RowKind, ServicesRecord, TableRow
+from kubedrill.drill.results.run import ProbeInfo, Run, Sample, Window
 
 # Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
 WATCH_LAG_SECONDS = 2.0
@@ -21,11 +25,14 @@ class RequestSeries:
 
     Args:
         is_slow: whether each request takes seconds on purpose (`--slow`).
+        explained: the times in which the cluster's own state made its requests fail.
     """
 
     probe: ProbeInfo
     samples: Sequence[Sample]
     is_slow: bool
+    conditions: ProbeConditions = field(default_factory=ProbeConditions)
+    explained: Sequence[Explanation] = ()
 
     def select(self, window: Window) -> list[Sample]:
         """Return the requests that started in a time span, or the slow ones that overlap it."""
@@ -44,6 +51,7 @@ class MeasuredRow:
         usual_latency: the median before the first event, in seconds.
         faults: the time spans in which the run's faults were in place.
         api_stalls: the time spans in which API requests timed out on an overloaded host.
+        lookup_outages: those of DNS, if the row has kept track of its pods.
     """
 
     row: TableRow
@@ -52,6 +60,8 @@ class MeasuredRow:
     usual_latency: float
     faults: Sequence[recoveries.Period]
     api_stalls: Sequence[Window]
+    load: HostLoad
+    lookup_outages: Sequence[Window] = ()
 
     def list_requests_in(self, *windows: Window) -> list[Sample]:
         """Return the requests of all series in these time spans, sorted by their start."""
@@ -64,47 +74,57 @@ def count_failures(samples: Sequence[Sample]) -> dict[str, int]:
     return dict(Counter(sample.failure for sample in outages.select_failed(samples)))
 
 
-def measure_rows(
-    run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence
-) -> Iterator[MeasuredRow]:
+def measure_rows(run: Run, record: ServicesRecord, measured: Measurements) -> Iterator[MeasuredRow]:
     """Yield each row of a run with its evidence. A probe without samples has no requests."""
-    played = evidence.played
-    probes = {probe.name: probe for probe in run.lanes}
-    first_event_start = min((event.window[0] for event in played.events if event.parts), default=0)
+    first_event_start = min((event.window[0] for event in record.events if event.parts), default=0)
     periods = recoveries.list_periods(run.faults, run.steps, run.phases)
     faults = [period for period in periods if period.after == "fault"]
-    api_stalls = list_api_stalls(samples, played.conditions.load)
-    for row in evidence.rows:
-        pods = [pod for pod in played.pods if row.name in pod.rows]
-        series = _collect_series(
-            row, pods, probes, samples, with_kept=played.conditions.kept_connections
-        )
+    api_stalls = list_api_stalls(measured.samples, measured.load)
+    for row in record.rows:
+        pods = [pod for pod in record.pods if row.name in pod.rows]
+        probes = filter(None, (row.probe_name, row.kept_lane))
+        series = [_collect_series(row, probe, pods, record, measured) for probe in probes]
         before_events = [sample for sample in series[0].samples if sample.end < first_event_start]
-        latencies = outages.list_latencies(before_events)
-        usual_latency = outages.percentile(latencies or [0], 50)
-        yield MeasuredRow(row, series, pods, usual_latency, faults, api_stalls)
+        usual_latency = outages.percentile(outages.list_latencies(before_events) or [0], 50)
+        has_known_pods = any(row.probe_name in pod.probes for pod in measured.history.pods)
+        lookup_outages: Sequence[Window] = ()
+        if has_known_pods and DNS_PROBE in measured.samples:
+            lookup_outages = measured.find_figures(DNS_PROBE).windows
+        yield MeasuredRow(
+            row, series, pods, usual_latency, faults, api_stalls, measured.load, lookup_outages
+        )
+
+
+def list_times_without_pod(
+    row: TableRow, record: ServicesRecord, measured: Measurements
+) -> list[Window]:
+    """Return the times in which the pods behind a row were all on dead nodes."""
+    # The probe of a route calls the ingress controller, so ask those of its Service, too.
+    alike = [other for other in record.rows if row.service and other.service == row.service]
+    times = []
+    for probe in dict.fromkeys(other.probe_name for other in (row, *alike)):
+        times += causes.list_times_without_pod(probe, measured.history)
+    return times
 
 
 def _collect_series(
     row: TableRow,
+    name: str,
     pods: Sequence[PodLife],
-    probes: Mapping[str, ProbeInfo],
-    samples: Mapping[str, Sequence[Sample]],
-    *,
-    with_kept: bool,
-) -> list[RequestSeries]:
-    """Return a row's series over new connections, then the one over kept connections, if any."""
-    probe_names = [row.probe_name]
-    keep_alive_probe_name = row.kept_lane
-    if keep_alive_probe_name and with_kept:
-        probe_names.append(keep_alive_probe_name)
-    series = []
-    for name in probe_names:
-        # A probe that never ran has no description, so make up a placeholder.
-        probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")
-        requests = list(classify_failures(row, samples.get(name, ()), pods))
-        series.append(RequestSeries(probe, requests, row.kind is RowKind.SLOW))
-    return series
+    record: ServicesRecord,
+    measured: Measurements,
+) -> RequestSeries:
+    is_slow = row.kind is RowKind.SLOW
+    if name not in measured.samples:
+        return RequestSeries(ProbeInfo(name, row.name, 0.1, "service", "new"), (), is_slow)
+    conditions = record.conditions.get(name, ProbeConditions())
+    explained = measured.list_explanations(name, conditions)
+    without_pod = list_times_without_pod(row, record, measured)
+    if row.kind is not RowKind.PODS:
+        without_pod += causes.list_times_after_last_pod(pods, record.unwatched)
+    explained += [Explanation(*window) for window in without_pod]
+    requests = list(classify_failures(row, measured.samples[name], pods))
+    return RequestSeries(measured.find_probe(name), requests, is_slow, conditions, explained)
 
 
 def classify_failures(

@@ -7,12 +7,18 @@ the pods right away. The outage with Kubernetes' default timings can therefore o
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from kubedrill.apps.rehearsal.evidence import EventPart, Eviction
-from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow
+from kubedrill.cluster.config.node_grace import NODE_GRACE
 from kubedrill.drill.judge.outages import select_failed
-from kubedrill.drill.report.cells import CRASH_EXPLANATION as CRASH_EXPLANATION
+from kubedrill.drill.judge.services.events import EventPart, Eviction
+from kubedrill.drill.judge.services.measured_row import MeasuredRow
 from kubedrill.drill.results.run import Gap
 
+# Explains why requests fail after a node crash even with the best manifests.
+CRASH_EXPLANATION = (
+    "requests go to dead pods until their node is NotReady, whatever the manifests say; "
+    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
+    "connection waits until its own timeout"
+)
 _STUCK_NOTE = "it is down until the node is back, or somebody removes the node and its pods"
 
 
@@ -54,7 +60,8 @@ def describe_defaults(row: str, outages: Sequence[Gap], parts: Sequence[EventPar
     The list is empty if no outage lasted until the eviction, so that the timings do not matter.
     """
     estimates = []
-    evictions = [part.eviction for part in parts if part.eviction]
+    # A drill leaves the eviction to Kubernetes.
+    evictions = [part.eviction for part in parts if part.eviction and not part.crash]
     for eviction in evictions:
         for outage in outages:
             if not has_awaited_eviction(outage, eviction):

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from kubedrill.cluster.config.omission import RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.system.terminal.console import several
 
 # The names for `--accept`.
@@ -12,20 +12,20 @@ _NAMES_BY_KEY = {"controlPlanes": "added-control-planes", "workers": "added-work
 NAMES = (*_NAMES_BY_KEY.values(), LOAD_BALANCER)
 
 
-def list_additions(spec: ClusterSpec) -> list[RunOmission]:
+def list_additions(spec: ClusterSpec) -> list[Doubt]:
     additions = []
     counts = {"controlPlanes": spec.control_planes, "workers": spec.workers}
     for key, source_count in spec.imported.source_nodes.items():
         if counts[key] > source_count:
             role = "worker" if key == "workers" else "control plane"
             text = f"the twin has {several(counts[key] - source_count, role)} that its source lacks"
-            additions.append(RunOmission("added-nodes", _NAMES_BY_KEY[key], text))
+            additions.append(Doubt("added-nodes", text, _NAMES_BY_KEY[key]))
     if spec.imported.has_direct_endpoint and spec.control_planes > 1:
         text = (
             "the twin has a load balancer, but your nodes reach the API at one control plane, "
             "so the API cannot survive the loss of that node"
         )
-        additions.append(RunOmission("load-balancer", LOAD_BALANCER, text))
+        additions.append(Doubt("load-balancer", text, LOAD_BALANCER))
     return additions
 
 

@@ -1,27 +1,25 @@
 """Judge the user's limits as production's timers would have it.
 
-A rehearsal shortens two waits after a crash: for NotReady, and for the eviction. Whatever failed
+kubedrill may shorten two waits after a crash: for NotReady, and for the eviction. Whatever failed
 until one of them ended would fail for that much longer in production. The default limits need none
 of this, since they allow no outage that lasts until NotReady, and count the recovery from then.
 """
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from kubedrill.apps.rehearsal.event_kinds import EventCategory
-from kubedrill.apps.rehearsal.evidence import EventPart, Evidence, PlayedEvent
-from kubedrill.apps.rehearsal.judge import crashes, limits
-from kubedrill.apps.rehearsal.judge.measured_row import WATCH_LAG_SECONDS, RequestSeries
-from kubedrill.apps.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
-from kubedrill.cluster.config.omission import RunOmission
-from kubedrill.cluster.kubeadm.slow_nodes import NODE_GRACE
 from kubedrill.drill.judge.findings import omissions
 from kubedrill.drill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME
-from kubedrill.drill.judge.outages import is_within, select_failed
+from kubedrill.drill.judge.outages import select_failed
+from kubedrill.drill.judge.services import crashes
+from kubedrill.drill.judge.services.events import EventPart
+from kubedrill.drill.judge.services.measured_row import WATCH_LAG_SECONDS, RequestSeries
+from kubedrill.drill.judge.services.row_judge import Claim, RowJudge, name_event
 from kubedrill.drill.judge.words.cell_sentences import TIMERS
 from kubedrill.drill.judge.words.phrases import describe_allowed
+from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.run import Sample
 
 _DOUBT = "this cluster's timers are shorter than production's"
@@ -44,17 +42,15 @@ class _Estimate(NamedTuple):
 
 
 def check(
-    judge: RowJudge, claims: Sequence[Claim], event: PlayedEvent, evidence: Evidence
+    judge: RowJudge,
+    met_limits: Mapping[str, float],
+    saved_grace: float | None,
+    accepted_names: Collection[str],
 ) -> Iterator[Claim]:
-    """Yield a claim for each limit of the user's that a row has met only thanks to the timers."""
-    saved_grace = evidence.played.conditions.saved_grace
+    """Yield a claim for each of the user's limits that a row has met only thanks to the timers."""
     if saved_grace is None:
         return
-    row = judge.row.name
-    missed_kinds = {claim.kind for claim in claims if claim.is_known or not claim.requirement.ok}
-    for kind, limit in limits.list_user_limits(evidence.limits, row, event.kind).items():
-        if kind in missed_kinds:
-            continue
+    for kind, limit in met_limits.items():
         if kind not in (DOWNTIME, RECOVERY_TIME):
             bound = limit if kind == FAILURES else _P99_PERCENT
             slowest = limit if kind == LATENCY else math.inf
@@ -62,29 +58,27 @@ def check(
         else:
             bound = limit
             estimates = list(_estimate_durations(judge, kind, saved_grace))
-        if event.kind.nature is EventCategory.DRILL:
-            estimates = list(_estimate_in_drill(judge, kind, saved_grace))
         beyond = [item for item in estimates if item.value > bound or item.has_no_end]
         if beyond:
             worst = max(beyond, key=lambda item: (item.is_certain, item.value))
+            during = f" during {judge.event.kind.name}" if judge.event.kind.name else ""
             text = (
-                f"with production's timers, {row} {_describe(kind, worst)} during "
-                f"{event.kind.name} (allowed: {describe_allowed(kind, limit)})"
+                f"with production's timers, {judge.row.name} {_describe(kind, worst)}{during} "
+                f"(allowed: {describe_allowed(kind, limit)})"
             )
             is_harm = worst.is_certain and worst.value > bound
-            omission = RunOmission("harm" if is_harm else "untested", TIMERS, text)
-            yield _build_claim(omission, row, event, evidence)
+            omission = Doubt("harm" if is_harm else "untested", text, TIMERS)
+            yield _build_claim(omission, judge, accepted_names)
 
 
-def _build_claim(omission: RunOmission, row: str, event: PlayedEvent, evidence: Evidence) -> Claim:
-    (requirement,) = omissions.list_requirements([omission], claims=())
-    rule = {EVENT_KEY: event.kind.name}
-    baseline = limits.find_baseline(evidence.limits, row, event.kind)
-    if baseline and set(baseline.missed) - {LATENCY}:
+def _build_claim(omission: Doubt, judge: RowJudge, accepted_names: Collection[str]) -> Claim:
+    rule = name_event(judge.event)
+    if judge.baseline and set(judge.baseline.missed) - {LATENCY}:
+        (requirement,) = omissions.list_requirements([omission], accepted_names=())
         known = replace(requirement, ok=True, undecided="", proven=False, rule=rule)
         return Claim(TIMERS, known, is_known=True)
+    (requirement,) = omissions.list_requirements([omission], accepted_names)
     requirement = replace(requirement, rule={**requirement.rule, **rule})
-    requirement = omissions.accept(requirement, evidence.limits.accepted_omissions)
     return Claim(TIMERS, replace(requirement, excuse=_DOUBT if requirement.undecided else ""))
 
 
@@ -132,7 +126,7 @@ def _estimate_shares(judge: RowJudge, slowest: float, saved_grace: float) -> Ite
         return sum(item.outcome != "ok" or item.end - item.start > slowest for item in samples)
 
     for series in judge.measured.series:
-        samples = [sample for part in judge.parts for sample in series.select(part.window)]
+        samples = [sample for window in judge.windows for sample in series.select(window)]
         bad_count = float(count_bad(samples))
         count = float(len(samples))
         for part in judge.parts:
@@ -158,29 +152,3 @@ def _list_waits(
     last_requests = series.select((eviction.time - 1, eviction.time))
     if len(select_failed(last_requests)) > len(last_requests) / 2:
         yield last_requests, eviction.default_delays.get(row, saved_grace) - saved_grace
-
-
-def _estimate_in_drill(judge: RowJudge, kind: str, saved_grace: float) -> Iterator[_Estimate]:
-    """Yield an estimate if requests failed for long while a pod on a lost node counted as ready.
-
-    A drill does not record when its nodes became NotReady.
-    """
-    (part,) = judge.parts
-    failed = select_failed(judge.measured.list_requests_in(part.window))
-    for pod in judge.measured.pods:
-        if pod.node not in part.lost_nodes or not saved_grace:
-            continue
-        deleted_at = pod.stopping[0] - WATCH_LAG_SECONDS if pod.stopping else math.inf
-        times = [item.start for item in failed if is_within(item.start, pod.ready)]
-        times = [time for time in times if time < deleted_at]
-        if not times or times[-1] - times[0] < (NODE_GRACE - saved_grace) / 2:
-            continue
-        if kind == DOWNTIME:
-            seconds = max((outage.measured for outage in judge.outages), default=0)
-            if seconds >= (NODE_GRACE - saved_grace) / 2:
-                yield _Estimate(seconds + saved_grace)
-        elif kind == RECOVERY_TIME:
-            yield _Estimate(failed[-1].start - times[0] + saved_grace)
-        else:
-            sent = judge.measured.list_requests_in((times[0], times[-1]))
-            yield _Estimate(100 * len(times) / max(len(sent), len(times)))

@@ -2,9 +2,9 @@
 
 from kubedrill.cluster.config import edits, versions
 from kubedrill.cluster.config.edits import Edit, SourcePart
-from kubedrill.cluster.config.omission import OmissionKind, RunOmission
 from kubedrill.cluster.config.spec import ClusterSpec
-from kubedrill.cluster.twin.running import shape
+from kubedrill.drill.results.doubts import Doubt, OmissionKind
+from kubedrill.drill.run.twins import shape
 
 # The kind and the name of the omission for each unread part.
 _UNREAD_PARTS: dict[SourcePart, tuple[OmissionKind, str]] = {
@@ -17,18 +17,20 @@ _UNREAD_PARTS: dict[SourcePart, tuple[OmissionKind, str]] = {
 }
 
 
-def list_all(spec: ClusterSpec) -> list[RunOmission]:
+def list_all(spec: ClusterSpec) -> list[Doubt]:
     imported = spec.imported
     omissions = [
         *shape.list_additions(spec),
         *_list_substitutes(spec),
         *list_edits(find_untested_edits(spec), spec),
-        *(RunOmission(*_UNREAD_PARTS[item.part], item.describe()) for item in imported.unread),
     ]
+    for item in imported.unread:
+        kind, name = _UNREAD_PARTS[item.part]
+        omissions.append(Doubt(kind, item.describe(), name))
     for line in edits.describe_all(_find_lacking(spec, survives=True), spec.node_keys()):
-        omissions.append(RunOmission("setting", "", f"left out {line}, which survives an upgrade"))
+        omissions.append(Doubt("setting", f"left out {line}, which survives an upgrade"))
     for change in imported.changes:
-        omissions.append(RunOmission("setting", "", change))
+        omissions.append(Doubt("setting", change))
     return omissions
 
 
@@ -37,7 +39,7 @@ def find_untested_edits(spec: ClusterSpec) -> dict[str, list[Edit]]:
     return _find_lacking(spec, survives=False)
 
 
-def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[RunOmission]:
+def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[Doubt]:
     """Return one omission for each setting, whatever its nodes and values."""
     by_name: dict[str, dict[str, list[Edit]]] = {}
     for node, node_edits in edits_by_node.items():
@@ -47,20 +49,20 @@ def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[
     for name, same_setting in by_name.items():
         described = " and ".join(edits.describe_all(same_setting, spec.node_keys()))
         text = f"an upgrade drops your hand edit {described}, which the twin lacks"
-        omissions.append(RunOmission("edit", name, text))
+        omissions.append(Doubt("edit", text, name))
     return omissions
 
 
-def _list_substitutes(spec: ClusterSpec) -> list[RunOmission]:
+def _list_substitutes(spec: ClusterSpec) -> list[Doubt]:
     imported = spec.imported
     substitutes = []
     wanted = imported.kubernetes
     if wanted and versions.minor_of(wanted) != versions.minor_of(spec.kubernetes):
         text = f"the cluster has Kubernetes {spec.kubernetes} instead of your {wanted}"
-        substitutes.append(RunOmission("version", "version", text))
+        substitutes.append(Doubt("version", text, "version"))
     if imported.missing_plugin:
         text = f"the twin has flannel instead of your {imported.missing_plugin}"
-        substitutes.append(RunOmission("plugin", "plugin", text))
+        substitutes.append(Doubt("plugin", text, "plugin"))
     return substitutes
 
 

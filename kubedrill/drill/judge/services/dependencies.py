@@ -1,10 +1,10 @@
-"""Find out which other Services a Service depends on, from a rehearsal's measurements."""
+"""Find out which other Services a Service depends on, from a run's measurements."""
 
 from collections.abc import Iterator, Sequence
 
-from kubedrill.apps.rehearsal.evidence import Dependency, EventPart, PlayedEvent
-from kubedrill.apps.rehearsal.judge.measured_row import MeasuredRow
 from kubedrill.drill.judge.outages import count_failed, percentile
+from kubedrill.drill.judge.services.events import Dependency, EventPart, PlayedEvent
+from kubedrill.drill.judge.services.measured_row import MeasuredRow
 from kubedrill.drill.judge.words.phrases import milliseconds
 
 

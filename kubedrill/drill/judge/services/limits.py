@@ -1,4 +1,4 @@
-"""Work out the limits that a rehearsal applies to each cell of its result table.
+"""Work out the limits that apply to a row during an event.
 
 A limit that the rehearsal of `--baseline` has already missed is widened, so that only a regression
 fails.
@@ -6,8 +6,6 @@ fails.
 
 from collections.abc import Collection, Mapping
 
-from kubedrill.apps.rehearsal.event_kinds import EventCategory, EventKind
-from kubedrill.apps.rehearsal.evidence import RECOVERY_SECONDS, RowKind, TableRow, UserLimits
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.limits import (
     DOWNTIME,
@@ -17,9 +15,19 @@ from kubedrill.drill.judge.limits import (
     RECOVERY,
     RECOVERY_TIME,
 )
+from kubedrill.drill.judge.services.events import EventCategory, EventKind
+from kubedrill.drill.judge.services.record import RowKind, TableRow, UserLimits
 from kubedrill.drill.judge.words.cell_sentences import CHECK
 from kubedrill.drill.results.run import Cell
 
+# An application must recover within this many seconds after a node became NotReady.
+RECOVERY_SECONDS = 5
+# Planned work may cost no request. After a crash, Services send requests to dead pods until their
+# node is NotReady, whatever the manifests say.
+_DEFAULT_LIMITS: dict[EventCategory | None, dict[str, float]] = {
+    EventCategory.PLANNED: {DOWNTIME: 0},
+    EventCategory.CRASH: {DOWNTIME: 5, RECOVERY: RECOVERY_SECONDS},
+}
 # A widened limit is the baseline's value times this factor, plus the margin for its kind (in
 # seconds, or in percentage points for FAILURES).
 _WIDENING_FACTOR = 1.5
@@ -53,20 +61,18 @@ def list_user_limits(limits: UserLimits, row: str, event: EventKind) -> dict[str
     return general | list_given(limits, row, event.name)
 
 
-def list_effective_limits(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str, float]:
-    """Return the limits on the requests of a cell. The user's limits replace the defaults."""
-    wanted = list_user_limits(limits, row.name, event)
+def list_default_limits(
+    row: TableRow, nature: EventCategory | None, user_limits: Mapping[str, float]
+) -> dict[str, float]:
+    """Return the limits on a row's requests that the user's own have not replaced."""
     # A slow request (`--slow`) takes seconds, so downtime means nothing. None may fail.
     if row.kind is RowKind.SLOW:
-        return {FAILURES: 0} | wanted
-    # A row of pods gets no default: only the user knows whether it matters that the workload
-    # briefly has no ready pod.
-    if event.default_limit is None or row.kind is RowKind.PODS or judges_failures(wanted):
-        return wanted
-    wanted[DOWNTIME] = event.default_limit
-    if event.nature is EventCategory.CRASH:
-        wanted[RECOVERY] = RECOVERY_SECONDS
-    return wanted
+        is_limited = nature is EventCategory.PLANNED and FAILURES not in user_limits
+        return {FAILURES: 0} if is_limited else {}
+    # Only the user knows whether it matters that a workload briefly has no ready pod.
+    if row.kind is RowKind.PODS or judges_failures(user_limits):
+        return {}
+    return dict(_DEFAULT_LIMITS.get(nature, {}))
 
 
 def judges_failures(limits: Mapping[str, float]) -> bool:
