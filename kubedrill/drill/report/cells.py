@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from kubedrill.drill.judge import failures
 from kubedrill.drill.judge.findings import controllers
 from kubedrill.drill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.drill.judge.words import cell_sentences, sentences
+from kubedrill.drill.judge.words import cell_sentences, rated_text, sentences
 from kubedrill.drill.judge.words.phrases import LimitFinding
 from kubedrill.drill.report.formatting import milliseconds
 from kubedrill.drill.results.run import Cell, Run
@@ -61,9 +61,11 @@ def format_short(cell: Cell | None) -> str:
     """Return the state of a cell, and the one figure that decided it."""
     if cell is None:
         return ""
-    if not cell.requests or cell.state in ("not hit", "not measured", "suffers"):
-        return _state_word(cell)
-    return f"{_state_word(cell)} {_describe_deciding_figure(cell)}".strip()
+    text = _state_word(cell)
+    if cell.requests and cell.state not in ("not hit", "not measured", "suffers"):
+        text = f"{text} {_describe_deciding_figure(cell)}".strip()
+    is_full_pass = cell.state == "ok" and not is_shallow_pass(cell)
+    return rated_text.rate(text, "met" if is_full_pass else rated_text.BAD_CELLS.get(cell.state))
 
 
 def _state_word(cell: Cell) -> str:

@@ -35,11 +35,13 @@ from kubedrill.system.masking.masks import SECRETS
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
 
-# For each CSS class, the result words that get it.
+# The CSS class for the state of a requirement, and for the mark of a row.
 _TONES = {
-    "passed": ("met", "PASS"),
-    "failed": ("not met", "FAIL"),
-    "inconclusive": ("undecided", "UNDECIDED"),
+    "met": "passed",
+    "PASS": "passed",
+    "not met": "failed",
+    "FAIL": "failed",
+    "undecided": "inconclusive",
 }
 
 
@@ -68,7 +70,7 @@ def render(
         earlier_row=before.ROW_NAME,
         meanings=probe_names.MEANINGS,
         earlier_page=f"../{quote(run.invocation.previous)}/index.html",
-        tone_of=_choose_tone,
+        tones=_TONES,
         requirements=_list_requirements(run),
         tables=_list_cell_tables(run),
         lines=cells.format_long,
@@ -201,15 +203,6 @@ def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
         run.requirements, key=lambda requirement: figures.STATES.index(requirement.state)
     )
     return [(words.describe_demand(run, requirement), requirement) for requirement in ordered]
-
-
-def _choose_tone(text: str) -> str:
-    """Return the CSS class for a result word, or for a table cell that contains one."""
-    for tone, marks in _TONES.items():
-        prefixes = tuple(f"{mark} " for mark in marks if mark.isupper())
-        if text in marks or text.startswith(prefixes):
-            return tone
-    return "failed" if text.endswith("FAIL") else ""
 
 
 def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:

@@ -46,5 +46,7 @@ def test_one_member_is_down_in_a_rollout_and_loses_its_data(lab: Cluster, tmp_pa
     assert (outage.state, "one-replica" in outage.rules) == ("failed", True)
     assert row(run.table.cells, "--verify")["rollout"].state == "failed"
 
-    _, judged_again = rejudge.rejudge(max(runner.runs().glob("*-rehearse")))
-    assert (judged_again.verdict, judged_again.table.cells) == ("failed", run.table.cells)
+    directory = max(runner.runs().glob("*-rehearse"))
+    report = (directory / "report.json").read_text()
+    rejudge.rejudge(directory)
+    assert (directory / "report.json").read_text() == report

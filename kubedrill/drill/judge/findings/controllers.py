@@ -15,6 +15,7 @@ from kubedrill.drill.judge.findings.controller_advice import (
     Symptom,
     find_remedy,
 )
+from kubedrill.drill.judge.words import rated_text
 from kubedrill.drill.results.run import OF_APPLICATION, CellState, Requirement, Run
 from kubedrill.system.formats import find_adapter
 from kubedrill.system.terminal.console import join_first
@@ -303,11 +304,16 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
             cells = list(item.list_cells())
             # The cells of the time and of the restarts each get their verdict.
             time_column, restarts_column = 2, 3
-            cells[time_column] += _STATE_SUFFIXES.get(state, "")
+            cells[time_column] = _add_state(cells[time_column], state)
             if isinstance(item, ControllerRow):
-                cells[restarts_column] += _STATE_SUFFIXES.get(restarts.get(item.name, "ok"), "")
+                restart_state = restarts.get(item.name, "ok")
+                cells[restarts_column] = _add_state(cells[restarts_column], restart_state)
             tables.setdefault((title, *other_columns), []).append(cells)
     return list(tables.items())
+
+
+def _add_state(text: str, state: str) -> str:
+    return rated_text.rate(text + _STATE_SUFFIXES.get(state, ""), rated_text.BAD_CELLS.get(state))
 
 
 def is_in_table(run: Run, requirement: Requirement) -> bool:

@@ -6,7 +6,8 @@ from itertools import combinations, zip_longest
 
 from kubedrill.drill.judge import outages, recoveries
 from kubedrill.drill.judge.limits import RECOVERY_TIME
-from kubedrill.drill.judge.measurement import Measurement, from_stored, to_stored
+from kubedrill.drill.judge.measurement import Measurement, State, from_stored, to_stored
+from kubedrill.drill.judge.words import rated_text
 from kubedrill.drill.results.run import (
     AddressHolder,
     Failover,
@@ -105,7 +106,8 @@ def list_conflicts(holders: Sequence[AddressHolder], excused: Sequence[Window]) 
 
 def describe_states(states: Collection[str]) -> str:
     """Return the verdict for one line of the table: the worst state among its limits."""
-    for state, word in (("not met", "FAIL"), ("undecided", "undecided"), ("met", "PASS")):
+    words: dict[State, str] = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
+    for state, word in words.items():
         if state in states:
-            return word
+            return rated_text.rate(word, state)
     return "no limit"

@@ -408,3 +408,12 @@ def test_a_probe_may_have_a_limit_for_one_fault_and_one_for_the_whole_run(tmp_pa
     for_whole_run = replace(limit, rule={**limit.rule, "between": None})
     run = replace(run, requirements=(for_one_fault, for_whole_run))
     assert writer.write(run, samples, tmp_path).exists()
+
+
+def test_the_state_of_a_cell_gives_its_colour() -> None:
+    run, samples = report_demo.rehearsed()
+    states = ("ok", "failed", "undecided", "not hit")
+    cells = tuple(replace(run.table.cells[0], event=state, state=state) for state in states)
+    html = render(replace(run, table=replace(run.table, cells=cells)), samples)
+    badges = re.findall(r'<td><span class="badge (\w+)">([A-Z]+)', html)
+    assert badges == [("passed", "PASS"), ("failed", "FAIL"), ("inconclusive", "UNDECIDED")]
