@@ -17,7 +17,6 @@ from kubedrill.drill.judge import (
     recoveries,
     recovery_limits,
     requirements,
-    timelines,
 )
 from kubedrill.drill.judge.verdict import Ending, Inconclusive, judge
 from kubedrill.drill.judge.words import requirement_sentences
@@ -25,6 +24,7 @@ from kubedrill.drill.judge.writes import WritesCheck
 from kubedrill.drill.results.doubts import Doubt
 from kubedrill.drill.results.observed import ClusterHistory
 from kubedrill.drill.results.run import Requirement, Sample
+from kubedrill.drill.run.recording import timelines
 from kubedrill.drill.run.recording.timelines import Poll
 
 LIMIT = 5
