@@ -7,7 +7,7 @@ from itertools import product
 from typing import NamedTuple
 
 from kubedrill.drill.judge import limits as judge
-from kubedrill.drill.judge import recoveries, requirements
+from kubedrill.drill.judge import recoveries, requirements, windows
 from kubedrill.drill.judge.limits import DOWNTIME, RECOVERY, RECOVERY_TIME
 from kubedrill.drill.judge.outages import MAX_PAUSE_SECONDS, is_within
 from kubedrill.drill.judge.quorum import Explanation
@@ -53,9 +53,15 @@ class RowJudge:
         self.measured = measured
         self.row = measured.row
         self.event = event
+        self._record = record
         self.parts = dependencies.list_parts_for(self.row.name, event)
         self.user_limits = limits.list_user_limits(record.limits, self.row.name, event.kind)
         self.baseline = limits.find_baseline(record.limits, self.row.name, event.kind)
+        # A drill's outages on purpose. Only the user's limits apply to them.
+        self.unlimited: list[Window] = []
+        if event.is_drill and not limits.judges_failures(self.user_limits):
+            intended = [part for part in self.parts if part.nature is EventCategory.OUTAGE]
+            self.unlimited = [part.window for part in intended]
         self._wanted_interval = record.interval
         # After the loss of a node, until its pods are evicted, a row is in one of two states. If it
         # has pods left, each request reaches a dead or a living pod by chance. If it has lost all
@@ -69,6 +75,12 @@ class RowJudge:
                     self._times_without_pods.append(Explanation(part.start, end))
                 else:
                     self._times_with_dead_pods.append((part.start, end))
+
+    def including_unlimited(self) -> RowJudge:
+        """Return a judge whose figures also cover the outages on purpose."""
+        whole = RowJudge(self.measured, self.event, self._record)
+        whole.unlimited = []
+        return whole
 
     def list_limits(self, *, with_defaults: bool) -> list[LimitWindow]:
         given = list(limit_windows.list_given(self.measured, self.event, self.user_limits))
@@ -108,7 +120,10 @@ class RowJudge:
 
     @cached_property
     def _spans(self) -> Sequence[LimitWindow]:
-        return list(limit_windows.list_given(self.measured, self.event, {DOWNTIME: 0}))
+        if not self.unlimited:
+            return list(limit_windows.list_given(self.measured, self.event, {DOWNTIME: 0}))
+        times = windows.subtract([self.event.window], self.unlimited)
+        return [LimitWindow(judge.RequestLimit(DOWNTIME, 0, time), "") for time in times]
 
     @property
     def windows(self) -> list[Window]:
@@ -128,7 +143,8 @@ class RowJudge:
     def list_recoveries(self) -> Iterator[Recovery]:
         """Yield the recovery of each series from each fault."""
         periods = limit_windows.list_periods(self.measured, self.event)
-        for series, period in product(self.measured.series, periods):
+        limited = [period for period in periods if not is_within(period.in_place, self.unlimited)]
+        for series, period in product(self.measured.series, limited):
             yield from recoveries.list_recoveries(series.probe, series.samples, period)
 
     def is_excused(self, sample: Sample) -> bool:

@@ -115,6 +115,7 @@ class _EventJudge:
             return self._leave_unmeasured(cell, _ONLY_PLANNED_NOTE)
 
         cell, failed = _add_figures(cell, judge)
+        unlimited = outages.select_failed(measured.list_requests_in(*judge.unlimited))
         failed_containers = containers.list_failed(measured.pods, self._event)
         impacts = [note for _, note in dependencies.find_impacts(measured, self._event)]
         is_hit = any(row.name in part.hit for part in judge.parts)
@@ -141,7 +142,7 @@ class _EventJudge:
             cell_limits[CONTAINERS] = 0
             claims += self._check_containers(judge, failed_containers)
         claims = self._review(claims)
-        if not (is_hit or failed or failed_containers):
+        if not (is_hit or failed or unlimited or failed_containers):
             # Keep the claims that are not met: the row may have been harmed while unobserved.
             if not self._event.is_drill:
                 claims = [claim for claim in claims if not claim.requirement.ok]
@@ -157,6 +158,8 @@ class _EventJudge:
         cell = self._apply_limits(
             cell, cell_limits, claims, has_failures=bool(failed), has_impacts=bool(impacts)
         )
+        if unlimited and cell.state in ("ok", "no limit"):
+            cell = _show_unlimited_outage(cell, judge)
         cell = self._add_causes(cell, measured, failed, impacts)
         estimates = [claim.requirement.measured for claim in timer_claims]
         cell = replace(cell, causes=(*estimates, *cell.causes))
@@ -419,6 +422,21 @@ def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
         p99=round(outages.percentile(latencies, 99), 4) if latencies else None,
     )
     return cell, failed
+
+
+def _show_unlimited_outage(cell: Cell, judge: RowJudge) -> Cell:
+    """Return a cell that has kept its limits with the figures of the whole drill, and no limit."""
+    whole, _ = _add_figures(cell, judge.including_unlimited())
+    # Nothing can recover while its outage is meant.
+    return replace(
+        whole,
+        state="no limit",
+        limits={},
+        allowed="",
+        recovery=cell.recovery,
+        first_failure=cell.first_failure,
+        has_recovered=cell.has_recovered,
+    )
 
 
 def _add_notes(

@@ -200,3 +200,14 @@ def test_only_a_named_drill_has_cells() -> None:
     assert drill({100}).table.cells == ()
     (cell,) = drill({100}, name="drain-all").table.cells
     assert (cell.service, cell.event, cell.state, cell.failed) == (CART, "drain-all", "failed", 1)
+
+
+def test_an_outage_on_purpose_is_not_set_against_a_limit() -> None:
+    earlier = DrillCrash(2, 2, 4, ("c",), until_not_ready=1)
+    meant = replace(CRASH, start=20, in_place=20, is_aimed_at_service=True)
+    run = drill(range(200, 420), earlier, meant, name="kill")
+    assert sentences.headline(run) == (
+        "PASSED: at worst, shop/cart was down for 22.0 s during kill (no limit was set)"
+    )
+    (failed,) = drill([*range(25, 125), *range(200, 420)], earlier, meant, name="kill").table.cells
+    assert (failed.state, round(failed.downtime)) == ("failed", 10)
