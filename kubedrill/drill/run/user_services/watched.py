@@ -11,7 +11,7 @@ from kubedrill.cluster.kube.diagnosis import unreachable
 from kubedrill.cluster.kube.objects import Object
 from kubedrill.cluster.manifests.metadata import is_deleting
 from kubedrill.drill.faults.model import Target
-from kubedrill.drill.probes import own_service
+from kubedrill.drill.probes import manifest, own_service
 from kubedrill.drill.probes.own_service import UserService
 from kubedrill.drill.run.recording.recorder import ServiceSelector
 from kubedrill.drill.run.user_services.diagnosis import list_selected_pods
@@ -76,6 +76,7 @@ class WatchedServices:
 
     def __init__(self) -> None:
         self._services: dict[str, _ServicePods] = {}
+        self._objects: dict[str, Object | None] = {}
         self.hit_nodes: set[str] = set()
         self.has_drained = False
         self.was_asked_for_target = False
@@ -83,11 +84,15 @@ class WatchedServices:
 
     def add(self, service: UserService, service_object: Object | None) -> None:
         """Add a Service. `service_object` is None if the user may not read it from the API."""
-        self._services[service.probe_name] = _ServicePods(service, service_object)
+        self._objects[service.probe_name] = service_object
+        namespace, _ = own_service.read_namespace_and_name(service)
+        # The probe of a route calls kubedrill's ingress controller, which is not under test.
+        if namespace != manifest.NAMESPACE:
+            self._services[service.probe_name] = _ServicePods(service, service_object)
 
     def get_service_object(self, probe: str) -> Object | None:
         """Return the Service object of a probe; None if the user may not read it."""
-        return self._services[probe].service_object
+        return self._objects[probe]
 
     def record_ready_pods(self, api: Kube) -> None:
         """Record the ready pods of each Service. Call this before any fault."""

@@ -17,9 +17,11 @@ from kubedrill.drill.judge.services import spared
 from kubedrill.drill.judge.services.record import ServicesRecord
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.probes.in_pod import PodSamples
+from kubedrill.drill.probes.own_service import parse_service_flag
 from kubedrill.drill.results.run import Sample
 from kubedrill.drill.run.lab_parts import fault_effects
 from kubedrill.drill.run.user_services import service_record
+from kubedrill.drill.run.user_services.watched import WatchedServices
 from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
@@ -70,6 +72,12 @@ def test_dns_is_named_if_it_fails_beside_a_service(
     samples["pod-dns"] = (Sample(8, 8, "ok"), Sample(9, 10, lookup))
     world.lab.services.add_final_notes()
     assert any(note.startswith("1 of 2 DNS lookups") for note in world.lab.record.notes) == is_noted
+
+
+def test_the_pod_of_kubedrills_ingress_controller_is_not_watched() -> None:
+    watched = WatchedServices()
+    watched.add(parse_service_flag("kubedrill/front-door:80"), shop_api.service("front-door"))
+    assert watched.list_selectors() == []
 
 
 def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
