@@ -181,7 +181,7 @@ def _install_play_and_judge(
             with (
                 drill_player.prepare_rehearsal(lab, drill, is_borrowed=site.is_borrowed),
                 installation.install(
-                    lab, plan, site, kept, leave_in_place=leave_in_place
+                    lab, plan, site, kept, leave_in_place=leave_in_place, moves_dns=drill is None
                 ) as installed,  # 2. install
             ):
                 player.declare_cluster(lab, installed)

@@ -36,20 +36,35 @@ def add_to_request(request: DrillRequest, flags: Mapping[str, Any]) -> DrillRequ
     _require_new_cluster(request)
     built_in = [text for text in services if _is_in_every_cluster(text)]
     own_services = tuple(text for text in services if text not in built_in)
-    application = ApplicationFlags(
-        tuple(flags["apply"]), own_services, accepted=accepted, **refinements
-    )
     watching = Watching.of(urls, built_in, **(refinements if urls or built_in else {}), **others)
+    own_limits = tuple(limit for limit in limits if _is_on_application(limit, watching))
+    watching = replace(watching, limits=tuple(limit for limit in limits if limit not in own_limits))
+    watching.parse_limits()  # raises if a limit is invalid
+    application = ApplicationFlags(
+        tuple(flags["apply"]),
+        own_services,
+        accepted=accepted,
+        limits=own_limits,
+        drills=request.names,
+        **refinements,
+    )
     opened = [f"reach={target}" for target in application.read_settings().reach]
     upgrades = bool(request.runbook and request.runbook.upgrade_to)
     return replace(
         request,
         application=ApplicationExtension(application, has_upgrade_runbook=upgrades),
-        # `check` validates the limits, once the Services are known.
-        watching=replace(watching, limits=limits),
+        watching=watching,
         settings=(*request.settings, *opened),
         fresh=True,
     )
+
+
+def _is_on_application(limit: str, watching: Watching) -> bool:
+    from kubedrill.apps.rehearsal.plan import given_limits
+
+    _, name = given_limits.split_names(limit)
+    is_watched = any(name == item.text or item.is_called(name) for item in watching.services)
+    return bool(name) and not is_watched
 
 
 def _is_in_every_cluster(service: str) -> bool:
@@ -97,7 +112,7 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     application = request.application
     if application is None:
         return []
-    from kubedrill.apps.rehearsal.in_drills import preview, runs
+    from kubedrill.apps.rehearsal.in_drills import preview
 
     # A drill that does not fit the settings is skipped or reported when its turn comes.
     specs = []
@@ -115,6 +130,5 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     with contextlib.suppress(KubedrillError):  # only `up` may find out the patch version
         version = specs[0].version() if specs else ""
     plan = application.flags.read_plan(version)
-    runs.watch_services(request.watching, plan)
     preview.require_images(plan, console)
     return [printable(line) for line in preview.describe(plan, specs[0])] if specs else []

@@ -1,12 +1,12 @@
 """Read the application that `scenario --apply` names, as a rehearsal reads it."""
 
 from dataclasses import dataclass, fields, replace
+from itertools import filterfalse
 from typing import Any
 
-from kubedrill.apps.rehearsal.plan import rehearsal_plan, settings
+from kubedrill.apps.rehearsal.plan import given_limits, rehearsal_plan, settings
 from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.apps.rehearsal.plan.settings import Settings
-from kubedrill.apps.rehearsal.play.events import EVENTS
 from kubedrill.cluster.manifests.sources import rendering
 from kubedrill.cluster.manifests.sources.files import SETTINGS_FILE
 from kubedrill.drill.results.doubts import Doubt
@@ -45,7 +45,12 @@ _USED_FIELDS = (
 
 @dataclass(frozen=True)
 class ApplicationFlags:
-    """The values of `--apply`, and of the flags that refine the requests to its Services."""
+    """The values of `--apply`, and of the flags that refine the requests to its Services.
+
+    Args:
+        limits: those of `--within` that are on the application.
+        drills: the names of the drills that were asked for.
+    """
 
     paths: tuple[str, ...]
     services: tuple[str, ...] = ()
@@ -53,6 +58,8 @@ class ApplicationFlags:
     headers: tuple[str, ...] = ()
     host: str = ""
     accepted: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
+    drills: tuple[str, ...] = ()
 
     def read_settings(self) -> Settings:
         """Return the settings of rehearse.yaml, if it is among the paths, with the flags on top."""
@@ -74,6 +81,7 @@ class ApplicationFlags:
             header=(*written.header, *self.headers),
             host=self.host or written.host,
             accept=(*written.accept, *self.accepted),
+            within=(*written.within, *self.limits),
         )
 
     def read_plan(self, kubernetes: str = "") -> RehearsalPlan:
@@ -82,14 +90,22 @@ class ApplicationFlags:
         Args:
             kubernetes: the cluster's version, for which a chart is rendered.
         """
+        for limit in filter(self._is_for_other_event, self.limits):
+            event, _ = given_limits.split_names(limit)
+            problem = f"--within: '{event}' is not among the drills that you have named"
+            raise InvalidSpec(problem, todo=['write "[DRILL] NAMESPACE/NAME LIMIT"'])
         written = self.read_settings()
         used: dict[str, Any] = {name: getattr(written, name) for name in _USED_FIELDS}
-        used["within"] = tuple(text for text in written.within if not _names_event(text, written))
+        used["within"] = tuple(filterfalse(self._is_for_other_event, written.within))
         used_settings = Settings(**used)
-        plan = rehearsal_plan.read(replace(used_settings, kubernetes=kubernetes), drills=())
+        plan = rehearsal_plan.read(replace(used_settings, kubernetes=kubernetes), (), self.drills)
         # Each drill that runs on the cluster decides whether it tests controllers.
         found = [item for item in plan.omissions if item is not rehearsal_plan.NO_CONTROLLER_DRILL]
         return replace(plan, omissions=[*found, *_omit_unused(written, used_settings)])
+
+    def _is_for_other_event(self, limit: str) -> bool:
+        event, _ = given_limits.split_names(limit)
+        return event not in ("", *self.drills)
 
 
 def _require_usable(path: str) -> None:
@@ -109,10 +125,6 @@ def _require_readable_again(path: str) -> None:
         raise InvalidSpec("drills read the application again for each cluster", todo=todo)
 
 
-def _names_event(limit: str, written: Settings) -> bool:
-    return limit.split()[0] in (*EVENTS, *written.event)
-
-
 def _omit_unused(written: Settings, used: Settings) -> list[Doubt]:
     keys = []
     for field in fields(Settings):
@@ -121,5 +133,5 @@ def _omit_unused(written: Settings, used: Settings) -> list[Doubt]:
             keys.append(settings.name_key(field.name))
     if not keys:
         return []
-    names = ", ".join("the limits of events" if key == "within" else key for key in keys)
+    names = ", ".join("the limits of other events" if key == "within" else key for key in keys)
     return [Doubt("chosen", f"only `rehearse` uses these of {SETTINGS_FILE}: {names}")]

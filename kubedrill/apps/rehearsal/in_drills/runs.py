@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from kubedrill.apps.rehearsal.install import installation
 from kubedrill.apps.rehearsal.install.installation import Installed
 from kubedrill.apps.rehearsal.install.site import Site
-from kubedrill.apps.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.apps.rehearsal.play import drill_player
 from kubedrill.cluster.config import versions
 from kubedrill.cluster.manifests.sources.files import SETTINGS_FILE
@@ -18,15 +17,6 @@ from kubedrill.drill.run.lab import Lab
 from kubedrill.drill.run.user_services.watching import Watching
 
 _KEYS_NOTE = f"with --apply, flags such as --timeout and --needs are keys of a {SETTINGS_FILE}"
-
-
-def watch_services(watching: Watching, plan: RehearsalPlan) -> Watching:
-    """Return what is watched with the application's Services. Raise if a limit is invalid."""
-    services = tuple(plan.rows.probe_pod_requests.values())
-    accepted = tuple(dict.fromkeys([*watching.accepted, *plan.accepted_omissions]))
-    watching = replace(watching, later_services=services, accepted=accepted)
-    watching.parse_limits()
-    return watching
 
 
 @dataclass(frozen=True)
@@ -61,7 +51,9 @@ class InstalledApplication(Extension):
     has_upgrade_runbook: bool
 
     def adapt_run(self, options: RunOptions) -> RunOptions:
-        return replace(options, watching=watch_services(options.watching, self.installed.plan))
+        names = [*options.watching.accepted, *self.installed.plan.accepted_omissions]
+        watching = replace(options.watching, accepted=tuple(dict.fromkeys(names)))
+        return replace(options, watching=watching)
 
     def adapt_drill(self, drill: Scenario) -> Scenario:
         def body(lab: Lab) -> object:

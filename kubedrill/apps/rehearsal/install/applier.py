@@ -55,6 +55,7 @@ class Applier:
         plan: RehearsalPlan,
         *,
         leave_in_place: bool,
+        moves_dns: bool,
     ) -> None:
         self._lab = lab
         self._site = site
@@ -62,7 +63,8 @@ class Applier:
         self.timeout = duration(plan.settings.timeout)
         self.has_admission_policies = False
         self._accepted_omissions = plan.accepted_omissions
-        self._moves_dns_back = site.is_borrowed or plan.tests_controllers
+        self._moves_dns = moves_dns
+        self._moves_dns_back = site.is_borrowed or bool(plan.drills)
         self._leave_in_place = leave_in_place
         self._is_first_installation = True
         self._webhook_removal_script = ""
@@ -236,7 +238,7 @@ class Applier:
             self._undo.enter_context(
                 kube_proxy.request_cpu(lab, leave_in_place=not self._site.is_borrowed)
             )
-            if not lab.controllers.is_audited:
+            if self._moves_dns:
                 self._undo.enter_context(
                     adjustments.move_dns_to_control_plane(lab, move_back=self._moves_dns_back)
                 )

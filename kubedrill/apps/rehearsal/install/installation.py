@@ -105,11 +105,13 @@ def install(
     kept: Installed | None = None,
     *,
     leave_in_place: bool,
+    moves_dns: bool = True,
 ) -> Iterator[Installed]:
     """Yield the application once it is ready, and remove it afterwards unless `leave_in_place`.
 
     Args:
         kept: the application, if the previous run has left it installed.
+        moves_dns: whether CoreDNS goes to the control planes. A drill may break these.
 
     Raises:
         Inconclusive: the cluster is refused, lacks something, or the time ran out.
@@ -127,7 +129,7 @@ def install(
             undo.enter_context(confinement.confine(lab, plan.settings.reach))
             # This runs after the application's removal, during which kube-proxy restarts.
             undo.callback(kube_proxy.await_restart, lab)
-        applier = Applier(lab, site, undo, plan, leave_in_place=leave_in_place)
+        applier = Applier(lab, site, undo, plan, leave_in_place=leave_in_place, moves_dns=moves_dns)
         first_undo.callback(applier.delete_webhooks)
         application, startup = _deploy(lab, plan, applier, kept)
         adjustments.await_system_pods(lab)
@@ -146,7 +148,7 @@ def install_for_drills(lab: Lab, plan: RehearsalPlan, site: Site) -> Installed:
     if plan.manifests.chart:
         caretaker.create_probe_namespace(lab)  # admission policies are tested there
     with contextlib.ExitStack() as stack:
-        applier = Applier(lab, site, stack, plan, leave_in_place=True)
+        applier = Applier(lab, site, stack, plan, leave_in_place=True, moves_dns=False)
         application, startup = _deploy(lab, plan, applier, kept=None)
         plan = _add_operator_services(plan, application)
     needs_flags = admission_api.is_off_by_default(lab.cluster.spec)

@@ -123,7 +123,7 @@ def _create_pool(plan: RehearsalPlan, name: str, *, keep: bool, is_audited: bool
         keep=keep,
         merge=False,
         instead=instead,
-        once_serving=partial(_adjust_early, moves_dns=not plan.tests_controllers),
+        once_serving=partial(_adjust_early, moves_dns=not plan.drills),
         plane_files=_list_audit_files if is_audited else None,
     )
 

@@ -66,6 +66,15 @@ def parse_within(
     return tuple(limits)
 
 
+def split_names(text: str) -> tuple[str, str]:
+    """Return the event and the rows that a limit names, by its form alone; '' for a missing one."""
+    first, second, *_ = [*text.split(), "", ""]
+    for event, name in (("", first), (first, second)):
+        if name == ALL_ROWS or "/" in name:
+            return event, name
+    return "", ""
+
+
 def parse_accept(
     texts: Sequence[str], rows_by_workload: Mapping[str, str], *, allow_unknown: bool = False
 ) -> tuple[tuple[str, str], ...]:

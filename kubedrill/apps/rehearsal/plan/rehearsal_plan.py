@@ -50,6 +50,7 @@ class RehearsalPlan:
         omissions: the settings and events that are skipped.
         skipped: the files and objects that are not installed.
         drills: the drills that `--event` names.
+        other_drills: the names of those that `scenario` runs. Limits may name them, too.
         rows: the rows of the table. `with_routes` adds the rows of the routes later.
         routes: the rules of Ingresses and HTTPRoutes that are measured.
         release: a nested plan for the events that need `--from`. It runs first.
@@ -77,6 +78,7 @@ class RehearsalPlan:
     old_services: Sequence[str] = ()
     notes: Sequence[str] = ()
     controller_times: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    other_drills: Sequence[str] = ()
 
     @property
     def advice(self) -> tuple[Advice, ...]:
@@ -206,7 +208,7 @@ class RehearsalPlan:
     ) -> UserLimits:
         """Return the limits, with the names in `--within` and `--accept` resolved to rows."""
         rows_by_name = {name: [] for name in self.old_services} | rows_by_name
-        event_names = [*EVENTS, *(drill.name for drill in self.drills)]
+        event_names = [*EVENTS, *(drill.name for drill in self.drills), *self.other_drills]
         given_row_limits = given_limits.parse_within(
             self.settings.within, rows_by_name, event_names, allow_unknown=allow_unknown
         )
@@ -224,7 +226,7 @@ class RehearsalPlan:
         plans = [plan for plan, _ in self.runs]
         events = [event.kind.name for plan in plans for event in plan.events]
         # A limit that names no event has the event ''.
-        played = {"", *events, *(drill.name for drill in self.drills)}
+        played = {"", *events, *(drill.name for drill in self.drills), *self.other_drills}
         measured = {limit.name for plan in plans for limit in plan.limits.given if limit.row}
         for limit in self.limits.given:
             if limit.event in played and limit.name not in measured:
@@ -283,8 +285,10 @@ def _require_suitable_limits(given_row_limits: Sequence[GivenLimit], own_rows: R
             raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
 
 
-def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
-    plan = _build_plan(settings, drills)
+def read(
+    settings: Settings, drills: Sequence[Scenario], other_drills: Sequence[str] = ()
+) -> RehearsalPlan:
+    plan = _build_plan(settings, drills, other_drills)
     # If operators may create Services, `with_operator_services` makes this check after the
     # installation.
     if not plan.operator_may_add_services:
@@ -292,7 +296,9 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     return plan
 
 
-def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
+def _build_plan(
+    settings: Settings, drills: Sequence[Scenario], other_drills: Sequence[str]
+) -> RehearsalPlan:
     """Read the manifests, choose the events, and plan the rows and the release."""
     needed = _read_needs(settings)
     app_versions = _read_versions(settings, needed)
@@ -313,7 +319,8 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     accepted = (*settings.accept, *shape.list_requested(chosen_keys, has_endpoint=False))
     limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
     plan = RehearsalPlan(settings, manifests, needs, unused, events, drills, limits, skipped)
-    plan = replace(plan, accepted_omissions=given_limits.list_accepted_omissions(accepted))
+    accepted_omissions = given_limits.list_accepted_omissions(accepted)
+    plan = replace(plan, accepted_omissions=accepted_omissions, other_drills=other_drills)
     if settings.baseline and plan.tests_controllers:
         times = given_limits.read_controller_times(expand_home(settings.baseline))
         plan = replace(plan, controller_times=times)

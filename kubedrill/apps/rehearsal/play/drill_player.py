@@ -47,7 +47,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario, *, column: str = "") -
         lab.monitor.sample_filters[row.probe_name] = partial(_filter_checks, application, row)
     user_check.verify_before(lab, settings, kind, is_first=True)
     with observing.observe(lab, installed):
-        _hand_over_limits(lab, installed.plan, kind)
+        _hand_over_limits(lab, installed.plan, kind, column)
         result = drill.body(lab)
         lab.monitor.stop()
         hit_rows = _record_hits(lab, application, drill)
@@ -100,20 +100,17 @@ def _filter_checks(
     return list(measured_row.classify_failures(row, samples, pods))
 
 
-def _hand_over_limits(lab: Lab, plan: RehearsalPlan, kind: EventKind) -> None:
-    """Give the limits on the probe pod's requests to the drill, which may apply them itself.
-
-    Those that it has from `scenario --within` replace them.
-    """
-    user_limits = lab.probe_limits.user_limits
-    replaced = {(limit.probe, limit.kind) for limit in user_limits}
+def _hand_over_limits(lab: Lab, plan: RehearsalPlan, drill: EventKind, column: str) -> None:
+    """Give the limits on the probe pod's requests to the drill, which may apply them itself."""
     probed_rows = plan.rows.probe_pod_requests
     for row, probe in probed_rows.items():
-        for limited, at_most in limits.list_user_limits(plan.limits, row, kind).items():
-            if (probe.probe_name, limited) not in replaced:
-                user_limits.append(ProbeLimit(probe.probe_name, limited, at_most))
-    others = tuple(limit for limit in plan.limits.given if limit.row not in probed_rows)
-    lab.services.declare(replace(lab.services.declared, limits=replace(plan.limits, given=others)))
+        for kind, at_most in limits.list_user_limits(plan.limits, row, drill).items():
+            lab.probe_limits.user_limits.append(ProbeLimit(probe.probe_name, kind, at_most))
+    others = [limit for limit in plan.limits.given if limit.row not in probed_rows]
+    general = [limit for limit in others if not limit.event]
+    own = [replace(limit, event=column) for limit in others if limit.event == drill.name]
+    given = replace(plan.limits, given=(*general, *own))
+    lab.services.declare(replace(lab.services.declared, limits=given))
 
 
 def _record_hits(lab: Lab, application: Application, drill: Scenario) -> tuple[str, ...]:

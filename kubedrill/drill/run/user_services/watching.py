@@ -18,14 +18,12 @@ class Watching:
         limits: such as 'shop/cart 5s', 'shop/cart 1%' or 'shop/cart p99 200ms'.
         target: the zone or label of the nodes that the drill aims at; '' for any.
         accepted: the names of the omissions that the user accepts.
-        later_services: those that an extension will add itself. Limits may name them, too.
     """
 
     services: tuple[UserService, ...] = ()
     limits: tuple[str, ...] = ()
     target: str = ""
     accepted: tuple[str, ...] = ()
-    later_services: tuple[UserService, ...] = ()
 
     @classmethod
     def of(
@@ -63,8 +61,7 @@ class Watching:
 
     def parse_limits(self) -> list[Limit]:
         """Return the parsed limits, each with the name of its probe."""
-        services = (*self.later_services, *self.services)
-        return [Limit.parse_within(text, services) for text in self.limits]
+        return [Limit.parse_within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
         """Send one request to each URL, and raise if the response is not good.

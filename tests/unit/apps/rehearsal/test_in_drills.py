@@ -21,7 +21,8 @@ from kubedrill.cli.drill_runs.request import DrillRequest
 from kubedrill.drill.faults.undo.journal import Journal
 from kubedrill.drill.judge.limits import DOWNTIME
 from kubedrill.drill.judge.services.events import EventKind
-from kubedrill.drill.judge.services.record import PodLife, ProbeLimit
+from kubedrill.drill.judge.services.limits import list_given
+from kubedrill.drill.judge.services.record import PodLife
 from kubedrill.drill.judge.verdict import Inconclusive, Unmet
 from kubedrill.drill.run import Scenario
 from kubedrill.drill.run.extension import RunOptions
@@ -53,8 +54,8 @@ def request_of(arguments: str, monkeypatch: pytest.MonkeyPatch) -> DrillRequest:
 def list_watched(request: DrillRequest) -> list[str]:
     assert request.application
     plan = request.application.flags.read_plan()
-    watching = runs.watch_services(request.watching, plan)
-    return [service.text for service in (*watching.later_services, *watching.services)]
+    services = (*plan.rows.probe_pod_requests.values(), *request.watching.services)
+    return [service.text for service in services]
 
 
 class TestFlags:
@@ -82,21 +83,34 @@ class TestFlags:
     ) -> None:
         Path("rehearse.yaml").write_text(
             "{filename: shop.yaml, reach: db.example, verify: 'true', interval: 1s, "
-            "within: [all 3s, all 1%, rollout shop/web 9s]}"
+            "within: [all 3s, all 1%, rollout shop/web 9s, ha-failover all 9s, drain all 2%]}"
         )
-        request = request_of("--apply rehearse.yaml --reach 192.0.2.7", monkeypatch)
+        request = request_of(
+            "--apply rehearse.yaml --reach 192.0.2.7 --within 'all 2s'", monkeypatch
+        )
         spec = new_cluster.predict(DRILL, request.extensions, None, request.settings)
         assert spec.reach == ("192.0.2.7", "db.example")
         assert request.application
         plan = request.application.flags.read_plan()
-        assert plan.omissions[-1].text.endswith(": the limits of events, interval")
+        assert plan.omissions[-1].text.endswith(": the limits of other events, interval")
         assert plan.settings.verify == "true"
-        (probe,) = plan.rows.probe_pod_requests.values()
-        given = ProbeLimit(probe.probe_name, DOWNTIME, 2)
-        lab: Any = SimpleNamespace(probe_limits=SimpleNamespace(user_limits=[given]))
+        lab: Any = SimpleNamespace(probe_limits=SimpleNamespace(user_limits=[]))
         lab.services = Services(lab, str)
-        drill_player._hand_over_limits(lab, plan, EventKind.for_drill("drain"))
-        assert [limit.at_most for limit in lab.probe_limits.user_limits] == [2, 1]
+        drill_player._hand_over_limits(lab, plan, EventKind.for_drill("drain"), "")
+        assert [limit.at_most for limit in lab.probe_limits.user_limits] == [2, 2]
+
+    def test_a_limit_may_name_a_client_and_its_drill(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        client = {"service": "shop/web", "image": "kubedrill.local/hello:1", "command": "true"}
+        settings = {"filename": "shop.yaml", "clients": [client], "within": ["drain shop/web 9s"]}
+        Path("rehearse.yaml").write_text(yaml.safe_dump(settings))
+        flags = "--apply rehearse.yaml --within 'shop/web 2s' --within 'api 5s'"
+        request = request_of(flags, monkeypatch)
+        assert request.watching.limits == ("api 5s",)
+        lab: Any = SimpleNamespace(probe_limits=SimpleNamespace(user_limits=[]))
+        lab.services = Services(lab, str)
+        plan = request.application.flags.read_plan()
+        drill_player._hand_over_limits(lab, plan, EventKind.for_drill("drain"), "")
+        assert list_given(lab.services.declared.limits, "shop/web", "") == {DOWNTIME: 9}
 
     @pytest.mark.parametrize(
         ("arguments", "error"),
@@ -108,7 +122,9 @@ class TestFlags:
             ("--apply=-", "again for each cluster"),
             ("--apply chart", "is a Helm chart"),
             ("--apply shop.yaml --service shop/wbe", "have no Service shop/wbe"),
-            ("--apply shop.yaml --within 'shop/wbe 1s'", "no probe 'shop/wbe'"),
+            ("--apply shop.yaml --within 'shop/wbe 1s'", "no Service or event 'shop/wbe'"),
+            ("--apply shop.yaml --within 'darin shop/web 1s'", "'darin' is not among the drills"),
+            ("--apply shop.yaml --within 'wirte 1s'", "no probe 'wirte'"),
             ("--apply shop.yaml --provider vagrant", "could reach any server"),
             ("--fresh --service shop/web:80", "nothing installs the Service shop/web"),
         ],

@@ -16,7 +16,7 @@ def test_a_release_of_the_same_name_is_a_conflict() -> None:
     lab.api.items.return_value = [{"metadata": {"name": "sh.helm.release.v1.cart.v17"}}]
     lab.kubectl_retrying.return_value = lab.kubectl.return_value = Result(0, "", "")
     installer = applier.Applier(
-        lab, MagicMock(is_borrowed=True), MagicMock(), plan, leave_in_place=True
+        lab, MagicMock(is_borrowed=True), MagicMock(), plan, leave_in_place=True, moves_dns=True
     )
     with pytest.raises(Inconclusive, match=r"Helm release .*cart"):
         installer._register_removal([], [], [], helm)
