@@ -329,14 +329,14 @@ def let_nodes_read_volumes(control_plane: Node) -> None:
     control_plane.run([*command, "--validate=false", "--filename=-"], stdin=as_yaml(permission))
 
 
-def await_system_pods(lab: Lab) -> None:
-    """Wait until CoreDNS has moved, and kube-proxy runs with its CPU request."""
+def await_system_pods(lab: Lab, *, moves_dns: bool) -> None:
+    """Wait until CoreDNS is ready in its place, and kube-proxy runs with its CPU request."""
 
     def are_ready() -> CheckResult:
         proxies = lab.api.pods("kube-system", "k8s-app=kube-proxy")
         if any(pod.deleting or not pod.ready for pod in proxies):
             return False, "kube-proxy is still starting"
-        workers = [] if lab.controllers.is_audited else names(lab.workers())
+        workers = names(lab.workers()) if moves_dns else []
         pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
         living = [pod for pod in pods if not pod.deleting]
         moved = all(pod.ready and pod.node not in workers for pod in living)

@@ -132,7 +132,7 @@ def install(
         applier = Applier(lab, site, undo, plan, leave_in_place=leave_in_place, moves_dns=moves_dns)
         first_undo.callback(applier.delete_webhooks)
         application, startup = _deploy(lab, plan, applier, kept)
-        adjustments.await_system_pods(lab)
+        adjustments.await_system_pods(lab, moves_dns=moves_dns)
         plan = _add_operator_services(plan, application)
         with startup.assigning_blame():
             plan = _start_measuring(lab, plan, site, application, undo)

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -292,6 +293,12 @@ class TestFurtherDrills:
 
         cluster.rehearse(*WEB, event=("dns",), drills=[replace(dns, body=body)])
         assert cluster.drill_result is False
+
+    def test_a_drill_leaves_coredns_on_the_workers(self, cluster: ScriptedCluster) -> None:
+        cluster.dns_pods = [SimpleNamespace(node="worker-1", deleting=False, ready=True)]
+        result = cluster.rehearse(*WEB, event=("dns",), drills=[drill("dns")])
+        assert result.run.verdict == "passed"
+        assert not [text for text in cluster.messages if "CoreDNS" in text]
 
     def test_only_the_last_run_leaves_the_application(self, cluster: ScriptedCluster) -> None:
         cluster.rehearse(*WEB, event=("rollout",), drills=[drill("dns")])
