@@ -123,7 +123,7 @@ def test_the_variables_of_docker(
     assert docker_socket.docker_responds() is responds
     if shutil.which("docker"):
         refusal = shell.run(["docker", "volume", "rm", "none"], check=False).stderr
-        assert ("501" in refusal or "Unsupported method" in refusal) is responds, refusal
+        assert bool(re.search(r"\b501\b|Unsupported method", refusal)) is responds, refusal
 
 
 def test_a_context_ignores_the_variables_and_an_empty_directory(tmp_path: Path) -> None:
