@@ -1,7 +1,6 @@
 """Read the application that `scenario --apply` names, as a rehearsal reads it."""
 
 from dataclasses import dataclass, fields, replace
-from itertools import filterfalse
 from typing import Any
 
 from kubedrill.apps.rehearsal.plan import given_limits, rehearsal_plan, settings
@@ -49,7 +48,7 @@ class ApplicationFlags:
 
     Args:
         limits: those of `--within` that are on the application.
-        drills: the names of the drills that were asked for.
+        drills: the names of the drills that were asked for; empty for all.
     """
 
     paths: tuple[str, ...]
@@ -90,22 +89,21 @@ class ApplicationFlags:
         Args:
             kubernetes: the cluster's version, for which a chart is rendered.
         """
-        for limit in filter(self._is_for_other_event, self.limits):
-            event, _ = given_limits.split_names(limit)
-            problem = f"--within: '{event}' is not among the drills that you have named"
-            raise InvalidSpec(problem, todo=['write "[DRILL] NAMESPACE/NAME LIMIT"'])
+        for event, _ in map(given_limits.split_names, self.limits):
+            if event not in ("", *self.drills):
+                problem = f"--within: '{event}' is not among the drills that you have named"
+                raise InvalidSpec(problem, todo=['write "[DRILL] NAMESPACE/NAME LIMIT"'])
         written = self.read_settings()
         used: dict[str, Any] = {name: getattr(written, name) for name in _USED_FIELDS}
-        used["within"] = tuple(filterfalse(self._is_for_other_event, written.within))
+        events = {text: given_limits.split_names(text)[0] for text in written.within}
+        # With --all, each limit of the file waits for the drill of its name.
+        drills = self.drills or tuple(filter(None, events.values()))
+        used["within"] = tuple(text for text in written.within if events[text] in ("", *drills))
         used_settings = Settings(**used)
-        plan = rehearsal_plan.read(replace(used_settings, kubernetes=kubernetes), (), self.drills)
+        plan = rehearsal_plan.read(replace(used_settings, kubernetes=kubernetes), (), drills)
         # Each drill that runs on the cluster decides whether it tests controllers.
         found = [item for item in plan.omissions if item is not rehearsal_plan.NO_CONTROLLER_DRILL]
         return replace(plan, omissions=[*found, *_omit_unused(written, used_settings)])
-
-    def _is_for_other_event(self, limit: str) -> bool:
-        event, _ = given_limits.split_names(limit)
-        return event not in ("", *self.drills)
 
 
 def _require_usable(path: str) -> None:

@@ -99,6 +99,11 @@ class TestFlags:
         drill_player._hand_over_limits(lab, plan, EventKind.for_drill("drain"), "")
         assert [limit.at_most for limit in lab.probe_limits.user_limits] == [2, 2]
 
+    def test_a_run_of_all_drills_keeps_the_limits_that_name_one(self) -> None:
+        Path("rehearse.yaml").write_text("{filename: shop.yaml, within: [ha-failover all 1s]}")
+        plan = ApplicationFlags(("rehearse.yaml",)).read_plan()
+        assert list_given(plan.limits, "shop/web", "ha-failover") == {DOWNTIME: 1}
+
     def test_a_limit_may_name_a_client_and_its_drill(self, monkeypatch: pytest.MonkeyPatch) -> None:
         client = {"service": "shop/web", "image": "kubedrill.local/hello:1", "command": "true"}
         settings = {"filename": "shop.yaml", "clients": [client], "within": ["drain shop/web 9s"]}
